@@ -322,7 +322,9 @@ class AppModel(Struct):
                 ranks.get(node.name, len(ranks)),
             ),
         )
-        return [node.name for node in nodes if verb != "group-move" or node.name not in group.nodes]
+        # A node of a pair can own a group that it may not start until a move has named it as the home.
+        lacks_home = any(reason.code in ("why-no-home", "why-home-unconfirmed") for reason in group.reasons)
+        return [node.name for node in nodes if verb != "group-move" or lacks_home or node.name not in group.nodes]
 
     def is_pinned(self, group: str) -> bool:
         return self.status is not None and any(override.group == group for override in self.status.location_overrides)

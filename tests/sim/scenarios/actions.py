@@ -298,6 +298,20 @@ def _takeover(machine: SimMachine, rng: RandomStream) -> None:
     )
 
 
+def fail_over(machine: SimMachine, rng: RandomStream) -> None:
+    """Lose the machine. A peer then tries the everyday commands on its groups, and moves one of them to itself."""
+    console = rng.choice(machine.peers)
+    group = rng.choice(console.config.groups).name
+
+    def intervene() -> None:
+        console.run_command(CommandVerb.START, group=group)
+        console.run_command(CommandVerb.TAKEOVER)
+        console.run_command(CommandVerb.MOVE, console.name, group)
+
+    _inject_if_covered(machine, rng, "power")
+    machine.world.schedule(rng.duration_ns(500, 5_000), intervene)
+
+
 def stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
     console = _draw_console(machine, rng)
     for group in _draw_groups(console, rng):

@@ -103,7 +103,7 @@ def _emphasize(config: ClusterConfig) -> dict[Action, float]:
         if group.all_checks:
             weights[actions.failing_check] = 8.0
         if group.takeover_delay_ns:
-            weights[actions.blackout] = 8.0
+            weights |= {actions.blackout: 8.0, actions.fail_over: 8.0}
         if group.ordered_primary:
             weights |= {actions.crash_service: 6.0, actions.restart: 5.0}
     if len(config.groups) >= actions.MANY_GROUPS:

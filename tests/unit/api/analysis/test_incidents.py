@@ -398,12 +398,13 @@ def test_other_survivors_without_quorum_are_not_lost() -> None:
     assert (incident.kind, incident.nodes) == ("no-quorum", ["c", "d", "e"])
 
 
-def test_start_is_offered_for_the_group_whose_failover_is_manual() -> None:
+def test_move_is_offered_for_the_group_whose_failover_is_manual() -> None:
     status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
     groups = [replace(status.groups[0], name=name, state="unknown", node="b") for name in ("db", "web")]
-    alarms = [*status.alarms, raised("why-home-absent", "web", "a", group="web")]
+    advice = coded("failover-move", group="web", node="c")
+    alarms = [*status.alarms, raised("why-home-absent", "web", "a", group="web", repair=advice)]
     (incident,) = list_incidents(replace(status, groups=groups, alarms=alarms))
-    assert incident.action.action == Action(verb="group-start", group="web")
+    assert incident.action.action == Action(verb="group-move", group="web", node="c")
 
 
 def test_failed_stop_is_not_attributed_to_the_node_of_a_later_failure() -> None:
@@ -590,7 +591,7 @@ def test_failover_is_not_advised_while_the_home_runs_the_group() -> None:
     (incident,) = cluster.list_incidents(1)
     assert "why-home-absent" in {alarm.code for alarm in incident.alarms}
     assert not any(
-        "group start" in step for step in (incident.action.command, *(s.text for s in incident.further_steps))
+        "group move" in step for step in (incident.action.command, *(s.text for s in incident.further_steps))
     )
 
 

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.client.public import ConnectionTarget, ControlError, list_ssh_routes, resolve_node_target
+from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, NodeStatus
 from hbtui.data.merged_events import merge_events
@@ -196,3 +197,13 @@ def test_link_to_a_socket_leads_to_the_tunnels_beside_that_socket(tmp_path: Path
     (link := tmp_path / "s").symlink_to("/proc/1/root/run/node1/hbcore.sock")
     target = resolve_node_target("node2", ConnectionTarget(socket=link))
     assert target.socket == Path("/proc/1/root/run/node1/nodes/node2")
+
+
+@pytest.mark.parametrize(("code", "is_offered"), [("why-home-unconfirmed", True), ("why-pinned", False)])
+def test_move_is_offered_to_the_owner_only_if_it_needs_naming_as_the_home(code: str, is_offered: bool) -> None:
+    base = shop_status()
+    group = replace(base.groups[0], node="node1", reasons=[Message(code=code, text=code)])
+    model = AppModel(clock=lambda: 100.0)
+    connect(model.store, "node1", 100.0)
+    model.store.publish("node1", replace(base, node="node1", groups=[group]), 100.0)
+    assert ("node1" in model.list_destinations("group-move", group.name)) is is_offered
