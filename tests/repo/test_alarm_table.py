@@ -58,5 +58,5 @@ def test_every_remedy_can_be_formatted_from_its_alarm() -> None:
     for code in (code.removeprefix("remedy-") for code in CATALOG if code.startswith("remedy-")):
         names = {*re.findall(r"{(\w+)}", CATALOG[code]), *unstated.get(code, ())}
         if code.startswith("why-"):
-            names |= {"group", "node", "peer"}
+            names |= {"group", "node", "peer", "repair"}
         assert find_remedy(coded(code, **dict.fromkeys(names, "x"))), code

@@ -65,11 +65,10 @@ def find_unproven_home(state: EngineState, group: Group, now_ns: int) -> str:
     home has stopped writing.
     """
     node = find_absent_home(state, group, now_ns)
-    if not node or off.permits(state, state.peers[node], Purpose.ASSUME_IDLE, now_ns, group):
-        return ""
-    return (
-        "" if state.uses_majority and off.permits(state, state.peers[node], Purpose.TAKE_OVER, now_ns, group) else node
-    )
+    # Only a majority relies on a watchdog, or on a departure that other nodes have heard.
+    purposes = (Purpose.ASSUME_IDLE, Purpose.TAKE_OVER) if state.uses_majority else (Purpose.ASSUME_IDLE,)
+    is_proven = not node or any(off.permits(state, state.peers[node], purpose, now_ns, group) for purpose in purposes)
+    return "" if is_proven else node
 
 
 def find_target_refusal(

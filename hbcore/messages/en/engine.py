@@ -558,8 +558,8 @@ MESSAGES: dict[str, str] = {
     "needs-explicit-move": "{group} has manual failover, and would stay on {node}. First run `hbctl group move "
     "{group} {other}` or `hbctl group stop {group}`",
     "needs-failover": "this command does not fail {group} over: {reason}",
-    "failover-needs-confirmation": "{node} may still be running {group}, and has no fence device. Make sure that it is "
-    "off, run `hbctl fence confirm {node}`, and repeat this command",
+    "failover-needs-confirmation": "{node} may still be running {group}, and no fence device can stop that. Make sure "
+    "that it is off, run `hbctl fence confirm {node}`, and repeat this command",
     "failover-home-not-lost": "{node} may be running {group}, and has only just become unreachable or is still in "
     "contact with other nodes. Try again in a few seconds, or on another node",
     "needs-standby": "{group} has manual failover, and would stay on {node}. Run `hbctl standby {node}` while it is "
