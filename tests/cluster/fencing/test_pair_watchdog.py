@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -16,12 +17,12 @@ import pytest
 from tests.support.cluster.database import AUTHKEYS, TUNNEL_KEY
 from tests.support.cluster.ledger import SERVICE_SCRIPT
 from tests.support.cluster.queries import until, write_file
-from tests.support.cluster.uml import HA_CF, LOAD_MODULES, NET, UmlCluster
+from tests.support.cluster.uml import COPY_CONFIG, HA_CF, LOAD_MODULES, NET, UmlCluster
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.exclusive,  # two guests at default timing
-    pytest.mark.timeout(900),
+    pytest.mark.timeout(1200),
     pytest.mark.needs("linux.uml", "cc", "/lib/systemd/systemd", "dbus-daemon"),
 ]
 
@@ -30,7 +31,7 @@ NAMES = ("one", "two")
 MAX_FAILOVER_S = 45
 STALL_S = 20
 TIMEOUT_S = 27  # of the watchdog
-HBCTL = "HBCORE_CONFIG=/run/host/ha.d HBCORE_STATE=/run/host/state python -m hbcore.cli.hbctl"
+HBCTL = "HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state python -m hbcore.cli.hbctl"
 # The agent leaves its request in the guest's directory, and `operate_power_switch` executes it.
 FENCE_AGENT = """#!/bin/sh
 action=$(sed -n s/^action=//p)
@@ -40,16 +41,17 @@ off) touch /run/host/cut-power; until [ -e /run/host/peer-is-off ]; do sleep 0.0
 status) [ ! -e /run/host/peer-is-off ] || exit 2 ;;
 esac
 """
-START = f"""{LOAD_MODULES % ""}cp /run/host/fence_guest /usr/sbin/ && mkdir -p /var/log /run/host/state
-chown -R root: /run/host/ha.d /run/host/state
+START = f"""{LOAD_MODULES % ""}cp /run/host/fence_guest /usr/sbin/ && mkdir -p /var/log /run/state
+if [ -e /run/host/disk.tar ]; then tar -C /run -xf /run/host/disk.tar; else {COPY_CONFIG}; fi
 {HBCTL} system install service >/dev/null
 mkdir -p /etc/systemd/system/hbcored.service.d
 cat >/etc/systemd/system/hbcored.service.d/here.conf <<END
 [Service]
-Environment=PYTHONPATH=$PYTHONPATH HBCORE_CONFIG=/run/host/ha.d HBCORE_STATE=/run/host/state
+Environment=PYTHONPATH=$PYTHONPATH HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state
 END
 systemctl daemon-reload && systemctl start hbcored
 """
+SAVE_DISK = "tar -C /run -cf /run/host/disk.tar ha.d state"  # a guest has no file system that outlasts a reset
 SIGNAL = "kill -%s $(pgrep -f 'hbcored|hbcore.daemon')"
 
 
@@ -103,6 +105,7 @@ def await_watchdog(machines: UmlCluster, name: str, count: int) -> None:
 def measure_failover(machines: UmlCluster, owner: str, standby: str) -> float:
     """Hang the owner, and return the seconds until the standby serves. Then boot the old owner again."""
     machines.wait_served(owner, 30)
+    machines.run(owner, SAVE_DISK)
     started_at = time.monotonic()
     machines.run(owner, SIGNAL % "STOP")
     until(lambda: (machines.directory(standby) / "peer-is-off").exists() or machines.has_exited(owner), 60)
@@ -110,7 +113,10 @@ def measure_failover(machines: UmlCluster, owner: str, standby: str) -> float:
     assert "softdog: Initiating system reboot" in (machines.directory(owner) / "console").read_text(errors="replace")
     machines.wait_served(standby, 60)
     served_at = next(s.t for s in machines.hub.sightings if s.t > started_at and machines.macs[s.mac] == standby)
-    print(f"{owner} hung: reset after {reset_s:.1f} s, served by {standby} after {served_at - started_at:.1f} s")
+    print(
+        f"{owner} hung: reset after {reset_s:.1f} s, served by {standby} after {served_at - started_at:.1f} s",
+        flush=True,
+    )
     assert not machines.owners(started_at)["two_owners"]
     contacts = machines.event_codes(standby).count("peer-two-way")
     (machines.directory(standby) / "peer-is-off").unlink()
@@ -122,8 +128,8 @@ def measure_failover(machines: UmlCluster, owner: str, standby: str) -> float:
 
 
 def test_hung_owner_fails_over_in_both_directions_but_a_stall_resets_nothing(machines: UmlCluster) -> None:
-    for name in NAMES:
-        machines.run(name, START)
+    with ThreadPoolExecutor() as pool:
+        assert not any("Failed" in output for output in pool.map(machines.run, NAMES, [START] * len(NAMES)))
     machines.wait_served("one", 90)
     until(lambda: all("peer-two-way" in machines.event_codes(name) for name in NAMES), 30)
     add_device = "fence add %s fence_guest cuts_power=true action=off --yes"
