@@ -101,7 +101,7 @@ def test_fourth_failback_in_ten_minutes_is_suppressed_with_a_reason(cluster: Clu
         assert status.code == 0 and reason in " ".join(status.out.split())
         assert time.monotonic() - started_at < 600
 
-        result = cluster.hbctl("node1", "group", "cleanup", GROUP, "--wait", "--yes", timeout=40)
+        result = cluster.hbctl("node1", "group", "cleanup", GROUP, "--wait", timeout=40)
         assert result.code == 0, result
         cluster.wait_served(by="node1")
     assert_one_owner(cluster.report(started_at))
