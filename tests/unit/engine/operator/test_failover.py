@@ -16,6 +16,7 @@ from hbcore.model.commands import CONSENT_LEVEL, Command, CommandPlan, CommandVe
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, Timing
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
+from tests.support.engine.replicated import boot_replicated, replicated_config
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
 
@@ -253,3 +254,18 @@ def test_only_a_move_ends_the_delay_of_a_failover(nodes: int) -> None:
     assert plan(sim, MOVE).level == CONSENT_LEVEL, "the owner is fenced"
     move(sim)
     assert wait_for_result(sim, 30).done_ns
+
+
+@pytest.mark.parametrize(("protected", "verb"), [(True, "group-move"), (False, "drbd-promote")])
+def test_drbd_group_gets_its_new_home_only_after_the_fencing(protected: bool, verb: str) -> None:
+    sim = boot_replicated(replicated_config(takeover_delay_ns=MANUAL_TAKEOVER), protected=protected)
+    sim.lose(1)
+    sim.run(5)
+    sim.world.fence_devices_fail = True
+    assert sim.node(2).run_command(verb, "node2", DB) == ""
+    sim.until(lambda: "failover-abandoned" in sim.codes(2), 3)
+    assert home.find_home(sim.state(2), sim.group(2), sim.node(2).now) == "node1"
+    sim.world.fence_devices_fail = False
+    sim.run(0.5)
+    assert sim.node(2).run_command(verb, "node2", DB) == ""
+    sim.until(lambda: sim.writers() == [2], 15)
