@@ -286,6 +286,7 @@ async def test_review_offers_storage_fencing(
         wizard = await open_wizard(tui, "a")
         wizard.draft.resources[0].values[ADDRESS_KEY] = "192.168.100.101/24/eth0"
         wizard.draft.resources[1:] = [parse_spec("Filesystem::/dev/sdx::/srv::ext4")]
+        wizard.draft.options["name"] = "files"
         await wizard.show_page("policy")
         await tui.press("ctrl+r")
         await wait_for_question(tui)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from hbcore.engine.groups.blockers import Blocker, Obstacle
+from hbcore.engine.groups.blockers import DISK_LOCKED, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
@@ -36,8 +36,14 @@ PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked
 HOLD_OFF_DEADTIMES = 2  # a node that hands a group over waits for this long for another one to start it
 # These end at about the same time on all nodes, so the target's head start begins when they end.
 SHARED_BLOCKERS = (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER, Blocker.UNPROBED)
-# While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
-ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED, Blocker.CHANGE_PENDING)
+# While a new group waits for these, the nodes are still loading it, registering on its disks or probing it.
+ROLLOUT_BLOCKERS = (
+    Blocker.HOST_NOT_INSPECTED,
+    Blocker.CONFIG_DIFFERS,
+    Blocker.UNPROBED,
+    Blocker.CHANGE_PENDING,
+    DISK_LOCKED,
+)
 
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.engine.groups.blockers import SCRIPT_MISSING, START_ONLY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING, START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
@@ -123,10 +123,11 @@ def is_faulty_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
 def _is_loading(state: EngineState, group: Group, blocker: str, now_ns: int) -> bool:
     """True for up to a grace period while this node inspects and probes a definition that it has just loaded.
 
-    A peer that is ready by then has only loaded it earlier, which is no reason to hand the group over.
+    That includes registering its key on a new disk. A peer that is ready by then has only loaded the definition
+    earlier, which is no reason to hand the group over.
     """
     is_recent = now_ns - group.configured_ns < state.lease.grace_ns
-    return is_recent and blocker in (Blocker.HOST_NOT_INSPECTED, Blocker.CHANGE_PENDING)
+    return is_recent and blocker in (Blocker.HOST_NOT_INSPECTED, Blocker.CHANGE_PENDING, DISK_LOCKED)
 
 
 def _has_lost_agent(group: Group, now_ns: int) -> bool:

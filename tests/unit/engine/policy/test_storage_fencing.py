@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.api.reasons import explain_not_running
-from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.blockers import DISK_LOCKED, Obstacle
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import ClusterConfig
@@ -93,3 +93,24 @@ def test_power_device_that_is_added_after_a_lockout_must_still_act(nodes: int, k
         machine.load_config(with_storage_fencing(powered, DISK) if keeps_storage_fencing else powered)
     sim.run(2)
     assert (sim.owners(DISK), sim.owners(SHARE)) == (["node2"], [])
+
+
+def test_new_group_waits_for_its_preferred_node_to_register_a_key(nodes: int) -> None:
+    config = with_storage_fencing(build_config(nodes), DISK, SHARE)
+
+    def omit_second_group(sim: MajoritySim) -> None:
+        for machine in sim.world.machines:
+            machine.config = replace(config, groups=config.groups[:1])
+
+    sim = MajoritySim(config, prepare=omit_second_group)
+    sim.node(1).host_problems[SHARE] = DISK_LOCKED
+    for machine in sim.world.machines:
+        machine.load_config(config)
+    sim.run(3)
+    assert sim.owners(SHARE) == []
+    del sim.node(1).host_problems[SHARE]
+    daemon = sim.node(1).daemon
+    assert daemon is not None
+    daemon.inspect_host()
+    sim.run(1)
+    assert sim.owners(SHARE) == ["node1"]
