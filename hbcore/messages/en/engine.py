@@ -712,8 +712,7 @@ MESSAGES: dict[str, str] = {
     "why-peer-blocked": "it failed to stop on {blocked}",
     "why-peer-needed": "it failed to stop on {blocked}, which is not fenced: the other nodes could not replace it",
     "why-fencing": "waiting until its previous node is fenced",
-    "why-fencing-withheld": "no failover: {peer} sends no heartbeats, but its host still answers, so it is fenced only "
-    "by `hbctl node fence {peer}`",
+    "why-fencing-withheld": "no failover: {peer} sends no heartbeats, but is not fenced while its host still answers",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
