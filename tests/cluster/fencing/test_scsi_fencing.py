@@ -126,6 +126,10 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
         until(lambda: "/dev/sda" in machines.run("two", "readlink /proc/$(pgrep -x cat)/fd/3"), 30)  # the disk claim
         started_at = time.monotonic()
         assert machines.run("one", case.fault) == ""
+        if case.fault == BLOCK_HEARTBEATS:  # a pair does not fence a silent peer whose host answers
+            until(lambda: "peer-lost" in machines.event_codes("two"), 30)
+            output = machines.run("two", f"{HBCTL} node fence one --yes; echo exit $?")
+            assert output.endswith("exit 0\n"), output
         machines.wait_served("two", 60)
         print(f"{name}: served by two after {time.monotonic() - started_at:.1f} s")
         until(lambda: machines.run("two", WRITE).strip() == "2", 30)

@@ -5,6 +5,7 @@ Judged by the rows that a client can read back, by fsck, and by the alarms that 
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import signal
@@ -174,6 +175,6 @@ def test_one_answer_gives_a_failover_after_a_pause_and_a_power_loss(tmp_path: Pa
             owner = standby
 
         report = pair.hbctl(owner, "report", "--json").out
-        assert '"split_brains": []' in report, report
+        assert json.loads(report)["split_brains"] == []
         assert pair.hbctl(owner, "group", "stop", VIP, "--yes").code == 0
         subprocess.run(["fsck.ext4", "-fn", pair.image], check=True)

@@ -16,13 +16,14 @@ from hbcore.daemon.api.alarm_summary import summarize
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.drivers.fencing import FenceResult
+from hbcore.daemon.monitors.unlisted_disks import UnlistedDisk
 from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.messages.coded_text import ref_of
+from hbcore.messages.coded_text import find_remedy, ref_of
 from hbcore.model.config import FenceDevice
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
@@ -105,6 +106,15 @@ def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(a
     assert list_device_alarms() == ["alarm-fence-redundancy"]
     assert survivor.run_command("force-quorum") == ""
     assert list_device_alarms() == ["alarm-fence-device"]
+
+
+def test_unlisted_disk_raises_one_alarm_for_its_group_with_the_fix() -> None:
+    node = owner_node()
+    (group,) = node.engine.state.config.groups
+    unlisted = [UnlistedDisk(group, "/dev/sdb", FenceDevice(name, "fence_scsi")) for name in ("node1", "node2")]
+    alarms = build_status(node.engine, StatusInputs(unlisted_disks=unlisted), node.now).alarms
+    (alarm,) = [alarm for alarm in alarms if alarm.code == "alarm-disk-unlisted"]
+    assert "/dev/sdb" in alarm.text and "remove `devices`" in find_remedy(alarm.coded)
 
 
 def test_nodes_of_a_cluster_without_groups_are_online() -> None:
