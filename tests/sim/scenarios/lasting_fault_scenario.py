@@ -315,7 +315,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
             recovery.power_off_obstructing_node(victim)
             recovery.end_damping(victim)
         if world.now > operator_ns:
-            recovery.approve_takeovers(world)
+            recovery.approve_takeovers(world, victim)
             for peer in victim.peers:
                 if not peer.powered:
                     peer.boot()

@@ -180,12 +180,15 @@ def stop_abandoned_services(world: SimWorld) -> None:
         kernel.services -= history.list_abandoned(machine) | {key for key in hidden if key[0] in released}
 
 
-def approve_takeovers(world: SimWorld) -> None:
-    """Give another home to each group with manual failover if it, or a dependent, cannot run on its present one."""
+def approve_takeovers(world: SimWorld, victim: SimMachine | None = None) -> None:
+    """Give another home to each group with manual failover if it, or a dependent, cannot run on its present one.
+
+    `victim` has a fault that nobody repairs. It is powered off if the move needs a confirmation of that.
+    """
     for machine in world.machines:
         for group in list(machine.engine.state.groups.values()) if machine.engine else ():
             if group.definition.has_manual_failover and _is_stranded(machine, group):
-                _fetch(machine, group)
+                _fetch(machine, group, victim)
 
 
 def _is_stranded(machine: SimMachine, group: Group) -> bool:
@@ -203,16 +206,18 @@ def _is_stranded(machine: SimMachine, group: Group) -> bool:
     return bool(eligibility.find_move_blocker(state, node, group, machine.now, [Blocker.AFTER]))
 
 
-def _fetch(machine: SimMachine, group: Group) -> None:
+def _fetch(machine: SimMachine, group: Group, victim: SimMachine | None) -> None:
     """Move the group to the machine or, if the group that it runs with is elsewhere, first that one."""
     assert machine.engine is not None
     state = machine.engine.state
     refusal = machine.run_command(CommandVerb.MOVE, machine.name, group.name)
-    absent = failover.find_absent_home(state, group, machine.now)
-    if refusal == failover.NEEDS_CONFIRMATION and not any(
-        peer.powered for peer in machine.peers if peer.name == absent
-    ):
-        machine.run_command(CommandVerb.FENCE, absent)  # the next call repeats the move
+    if refusal == failover.NEEDS_CONFIRMATION:  # do as it says, one step in each call
+        name = failover.find_absent_home(state, group, machine.now) or state.peer.name
+        absent = next(peer for peer in machine.peers if peer.name == name)
+        if not absent.powered:
+            machine.run_command(CommandVerb.FENCE, absent.name)
+        elif absent is victim:
+            absent.power_off()
         return
     primary = find_primary(state, group).name
     node = state.running_node(primary, machine.now)
