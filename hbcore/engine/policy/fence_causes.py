@@ -93,7 +93,8 @@ def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_
     if state.uses_majority or not state.config.trusts_arp or not peer.heard_ns:  # one that was never heard is queried
         return ""
     if report := peer.group_report(group.wire_id):
-        receives_nothing = peer.state(now_ns) is PeerState.ONE_WAY and report.connectivity is Connectivity.FAILED
+        # A node that resumes after a stall reports the same, until it has read what arrived meanwhile.
+        receives_nothing = peer.is_persistently_one_way(now_ns) and report.connectivity is Connectivity.FAILED
         if receives_nothing or (report.is_blocked and peer.has_matched_overrides):
             return ""
     probes = [other.address_probe for other in state.groups.values()]

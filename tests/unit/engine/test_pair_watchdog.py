@@ -20,7 +20,7 @@ GROUP = "mysqld0"
 WATCHDOG = "/dev/watchdog"
 BARE_PAIR = with_fence_devices(with_ping_node(database_config(2)))
 PAIR = replace(BARE_PAIR, pair_watchdog=WATCHDOG)
-LONGEST_STALL_S, PAST_TIMEOUT_S = 24.9, 35
+LONGEST_STALL_S, PAST_TIMEOUT_S = 25, 35
 
 
 def count_resets(sim: MajoritySim) -> int:
