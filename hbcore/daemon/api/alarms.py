@@ -43,7 +43,7 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
+from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode, OwnershipState
 from hbcore.model.override import Procedure, StopOverride
 from hbcore.model.watchdog import derive_watchdog_policy
 
@@ -398,7 +398,9 @@ def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: 
     name = group.name
     display_name = group.definition.display_name
     locked_out = [peer.name for peer in state.peers.values() if off.has_outlived_lockout(state, peer, group)]
-    if group.ownership.contested and not locked_out:
+    # A contest ends only with two-way contact, which a peer that has rebooted meanwhile does not have at once.
+    is_held = any(report.ownership is OwnershipState.HOLDS for report in state.peer_reports(group).values())
+    if group.ownership.contested and is_held and not locked_out:
         alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := [node for node in _running_nodes(state, group, now_ns) if node not in locked_out]) > 1:
         alarm("alarm-duplicate", name, group=display_name, nodes=", ".join(nodes))

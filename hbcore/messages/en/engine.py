@@ -666,8 +666,7 @@ MESSAGES: dict[str, str] = {
     "fencing-standby": "fencing the standby {node}: it has stopped receiving heartbeats, and could fence the owner",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
-    "fence-failed": "fencing {node} failed: {error}. If you have verified that it is off: "
-    "`hbctl fence confirm {node}`",
+    "fence-failed": "fencing {node} failed: {error}. If you have verified that it is off: `hbctl fence confirm {node}`",
     "alarm-not-confirmed-off": "{node} has not been seen since startup and its fence device does not report it off "
     "({error}), so groups that it may be running cannot start",
     "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}",

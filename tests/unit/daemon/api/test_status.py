@@ -108,6 +108,21 @@ def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(a
     assert list_device_alarms() == ["alarm-fence-device"]
 
 
+@pytest.mark.parametrize(
+    ("ownership", "is_raised"), [(OwnershipState.HOLDS, True), (OwnershipState.NONE, False)], ids=["holds", "rebooted"]
+)
+def test_contest_raises_an_alarm_only_while_the_peer_holds_the_group(
+    ownership: OwnershipState, is_raised: bool
+) -> None:
+    node = owner_node()
+    state = node.engine.state
+    (group,) = state.groups.values()
+    group.ownership.set_contested(True)
+    state.peer.group_reports[group.wire_id] = replace(state.peer.group_reports[group.wire_id], ownership=ownership)
+    codes = [alarm.code for alarm in build_status(node.engine, StatusInputs(), node.now).alarms]
+    assert ("both-hold" in codes) is is_raised
+
+
 def test_unlisted_disk_raises_one_alarm_for_its_group_with_the_fix() -> None:
     node = owner_node()
     (group,) = node.engine.state.config.groups
