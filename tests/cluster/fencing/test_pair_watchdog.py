@@ -28,7 +28,7 @@ pytestmark = [
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two")
-MAX_FAILOVER_S = 45
+MAX_FAILOVER_S = 54  # the first turn after the reset begins at 35 or 45 s, by name, and a missed one costs 20 s more
 STALL_S = 20
 TIMEOUT_S = 27  # of the watchdog
 HBCTL = "HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state python -m hbcore.cli.hbctl"
