@@ -43,13 +43,13 @@ class FencingOffer(Struct, frozen=True):
         disks: The disks that it would reserve.
         user: The node that uses some of them already, or "".
         obstacle: The coded reason why it cannot be set up, or "".
-        is_close: The disks support reservations, so the obstacle is worth a note even if nobody has asked.
+        deserves_note: The disks support reservations, so the plan mentions the obstacle even if nobody has asked.
     """
 
     disks: tuple[str, ...] = ()
     user: str = ""
     obstacle: str = ""
-    is_close: bool = False
+    deserves_note: bool = False
 
 
 def inspect_disks(request: InspectReservations) -> ReservationSupport:
@@ -104,13 +104,13 @@ def judge_replies(
         if len({tuple(support.identities.get(disk, ())) for support in supports.values()}) > 1:
             return FencingOffer(obstacle=coded("fencing-offer-differs", disk=disk))
     if silent := [node for node in replies if node not in supports]:
-        return FencingOffer(obstacle=coded("fencing-offer-silent", nodes=", ".join(silent)), is_close=True)
+        return FencingOffer(obstacle=coded("fencing-offer-silent", nodes=", ".join(silent)), deserves_note=True)
     for program, code in ((AGENT, "fencing-offer-no-agent"), (SG_PERSIST, "fencing-offer-no-sg-persist")):
         if lacking := [node for node, support in supports.items() if program in support.missing_programs]:
-            return FencingOffer(obstacle=coded(code, nodes=", ".join(lacking)), is_close=True)
+            return FencingOffer(obstacle=coded(code, nodes=", ".join(lacking)), deserves_note=True)
     users = users | {node for node, support in supports.items() if support.mounted}
     if len(users) > 1:
-        return FencingOffer(obstacle=coded("fencing-offer-in-use", nodes=", ".join(sorted(users))), is_close=True)
+        return FencingOffer(obstacle=coded("fencing-offer-in-use", nodes=", ".join(sorted(users))), deserves_note=True)
     return FencingOffer(disks, min(users, default=""))
 
 
@@ -118,7 +118,7 @@ def add_question(plan: ChangePlan, offer: FencingOffer, group: GroupDef) -> Chan
     """Return the plan without storage fencing, with the question or with a note on what is missing for it."""
     if offer.obstacle:
         note = make_finding("note", "fencing-offer-blocked", group=group.display_name, reason=offer.obstacle)
-        return plan.add_findings([note]) if offer.is_close else plan
+        return plan.add_findings([note]) if offer.deserves_note else plan
     if plan.preview.has_errors or plan.preview.refusal is not None:
         return plan
     args = {"group": group.display_name, "disks": ", ".join(offer.disks)}

@@ -45,6 +45,7 @@ def get_name(device: str) -> str:
 
 
 def get_device(name: str) -> str:
+    """Return the path in /dev for a name in sysfs; the inverse of `get_name`."""
     return LEGACY_DEVICE if name == "watchdog0" else f"/dev/{name}"
 
 

@@ -1,4 +1,4 @@
-"""Choose a watchdog that hbcored may use without being told to, and load the kernel's software watchdog, softdog.
+"""Choose a watchdog that is safe to configure by default, and load the kernel's software watchdog, softdog.
 
 A wrong choice resets a machine, or takes the watchdog from a program that needs it, so unknown always means no.
 Nothing here opens a device. The functions block, and `root` is as in `watchdog_devices`.

@@ -112,7 +112,7 @@ def can_coexist(first: Timing, second: Timing) -> bool:
 
 
 def unfenced_takeover_ns(lease: LeaseTiming, grace_ns: int, stop_allowance_ns: int) -> int:
-    """Return how long to wait, in two-node mode, before taking over an exclusive group without fencing its owner.
+    """Return how long the owner's host must be silent before a timed takeover (`unfenced_disk: accept`).
 
     An isolated owner may keep the group for the lease time plus its grace period, `grace_ns`. It then waits one
     deadtime for a chance to resume, and finally has `stop_allowance_ns` to stop the group. The result is the sum plus a

@@ -5,7 +5,7 @@ A watchdog has one of two jobs:
 - Other nodes *rely* on it if they start a group after a fixed time: a majority, or a pair with a timed takeover. It
   must then fire in time, even if that resets a node that would have recovered.
 - In any other pair, nothing starts without proof. The watchdog only ends a hang, so that the host stops answering and
-  its peer may fence it. A late reset costs nothing but time, so it waits for every stall that the pair survives.
+  its peer may fence it. A late reset costs nothing but time, so it outlasts every stall that the pair survives.
 
 `watchdog` in ha.cf can have either job. `pair_watchdog` in hbcore.yaml has only the second. Commands set it without
 being asked, so it must never turn into a proof that nobody chose: the watchdog of a paused machine is paused too. It
@@ -42,6 +42,7 @@ class WatchdogPolicy(Struct, frozen=True):
 
 
 def derive_watchdog_policy(config: ClusterConfig) -> WatchdogPolicy:
+    """Return the policy of every node with this configuration. `watchdog` takes precedence over `pair_watchdog`."""
     if config.uses_majority or any(map(config.presumes_stop, config.groups)):
         return WatchdogPolicy(config.watchdog)
     timeout_ns = compute_pair_timeout_ns(config)

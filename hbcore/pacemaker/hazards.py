@@ -22,7 +22,7 @@ FENCE_TASKS = ("fence (reboot)", "fence (off)", "fence (poweroff)")
 
 
 def raise_level(plan: ActionPlan, action: Action, now: Observation) -> ActionPlan:
-    """Return the plan at CONSENT_LEVEL if it gets a node fenced or forgets a failed stop, and otherwise as it is."""
+    """Return the plan at CONSENT_LEVEL if it gets a node fenced or clears a failed stop, and otherwise unchanged."""
     if not plan.changed or not plan.level:
         return plan
     if action.verb == "cleanup" and (nodes := _list_failed_stops(action, now)):

@@ -20,7 +20,7 @@ from hbcore.model.config import ClusterConfig, FenceDevice, GroupDef, SourceLoca
 
 
 def find_hazard(draft: Changeset) -> Hazard | None:
-    """Return the value for `DraftResult.hazard`."""
+    """Return why the change needs consent (`DraftResult.hazard`), or None."""
     if draft.has_errors or not is_host_config(draft.store.config_dir):
         return None
     before, after = parse_draft(draft.before), parse_draft(draft.after)
@@ -54,7 +54,7 @@ def find_immediate_hazard(
 
 
 def _is_less_protected(before: ClusterConfig, after: ClusterConfig, old: GroupDef, new: GroupDef) -> bool:
-    """True if an exclusive group no longer waits for something before it is taken over."""
+    """True if the change removes a proof, a delay or a command that an exclusive group's takeover waits for."""
     is_delay_shorter = not new.has_manual_failover and (
         old.has_manual_failover or new.takeover_delay_ns < old.takeover_delay_ns
     )

@@ -45,12 +45,14 @@ def find_problems(config: ClusterConfig, node: str, *, asks_disks: bool) -> tupl
 
 
 def _check_host(devices: list[FenceDevice], node: str, findings: ProblemReport) -> None:
+    """Report what would keep this host, `node`, from using the disks that the storage fence `devices` reserve."""
     uses_fence_scsi = any(device.node == node and device.agent == "fence_scsi" for device in devices)
     if uses_fence_scsi and shutil.which(SG_PERSIST, path=SEARCH_PATH) is None:
         findings.warning(devices[0].location.line, "fencing-needs-sg-persist", node=node)
     # A disk that has had this node's key may only be unreachable, which must not prevent other changes.
     known = scsi_fencing.list_registered_disks(get_runtime_dir() / scsi_fencing.STATE_FILE)
     following = [device for device in devices if device.follows_groups]
+    # All of these derive the same disks from the groups, so the first stands for the rest.
     for disk in (disk for device in following[:1] for disk in device.reserved_disks if disk not in known):
         line = following[0].location.line
         try:

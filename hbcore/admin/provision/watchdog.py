@@ -1,7 +1,7 @@
-"""The part of `hbctl cluster setup` that gives a pair its watchdog (see `hbcore.admin.pair_watchdog`).
+"""Give a pair its watchdog during `hbctl cluster setup` (see `hbcore.admin.pair_watchdog`).
 
-A new pair has no fence devices yet. Its files name the watchdog in advance, which takes effect however the devices are
-added. A fenced pair that setup completes gets it by an ordinary change once it runs, because its files have a history.
+A new pair has no fence devices yet. Its files name the watchdog in advance, so that it takes effect however the devices
+are added. An existing fenced pair gets it by an ordinary change once it runs, because its files are already committed.
 """
 
 from __future__ import annotations

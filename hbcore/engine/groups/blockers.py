@@ -147,9 +147,9 @@ START_ONLY_BLOCKERS = frozenset(
 # These can be resolved by moving other groups.
 CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
 # The group stays down until its home returns, or an operator names a node with `hbctl group move`.
-APPROVAL_BLOCKERS = frozenset({Blocker.HOME_ABSENT, Blocker.NO_HOME, Blocker.HOME_UNCONFIRMED})
+STRANDED_BLOCKERS = frozenset({Blocker.HOME_ABSENT, Blocker.NO_HOME, Blocker.HOME_UNCONFIRMED})
 # A command that makes the node the group's home lifts these.
-HOME_BLOCKERS = APPROVAL_BLOCKERS | {Blocker.NOT_HOME}
+HOME_BLOCKERS = STRANDED_BLOCKERS | {Blocker.NOT_HOME}
 # Peers derive these from `GroupReport.health`, so they do not affect `GroupReport.ready`.
 LOCAL_CHECK_BLOCKERS = frozenset(
     {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY, Blocker.NOT_LEADER}

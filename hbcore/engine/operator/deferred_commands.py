@@ -18,7 +18,7 @@ from hbcore.model.effects import LogEvent
 
 
 def advance(state: EngineState, pending_commands: dict[int, PendingCommand], now_ns: int) -> None:
-    """Execute or fail each deferred command whose fencing has ended or is needless."""
+    """Execute or fail each deferred command whose fencing has ended, or whose home has rejoined."""
     for node, event in list(state.deferred_commands.items()):
         attempt = state.peers[node].fence_attempt
         if state.peers[node].state(now_ns) is PeerState.TWO_WAY:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
-from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, STRANDED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
@@ -22,6 +22,7 @@ from hbcore.engine.state import EngineState
 
 # A failover lifts these blockers, or leads to their end.
 FAILOVER_IGNORES = frozenset({Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS})
+# The status gives its own advice for these refusals.
 NEEDS_CONFIRMATION = "failover-needs-confirmation"
 STARTED_ALONE = "why-started-alone"
 
@@ -49,7 +50,7 @@ def find_absent_home(state: EngineState, group: Group, now_ns: int) -> str:
 def is_stranded(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group has manual failover, and no live home that could hand it over."""
     blocker = home.find_blocker(state, group, state.node_name, now_ns)
-    return blocker in APPROVAL_BLOCKERS or bool(find_absent_home(state, group, now_ns))
+    return blocker in STRANDED_BLOCKERS or bool(find_absent_home(state, group, now_ns))
 
 
 def is_awaited(state: EngineState, group: Group, now_ns: int) -> bool:

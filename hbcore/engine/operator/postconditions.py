@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import Struct, field
 
-from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, REPLICA_BLOCKERS
+from hbcore.engine.groups.blockers import REPLICA_BLOCKERS, STRANDED_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off, quorum
@@ -263,7 +263,7 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
         if (node == state.node_name or node in state.live_peers(now_ns)) and not state.is_standby(node)
     ]
     candidates = [node for node in candidates if home.permits(state, group, node, now_ns)]
-    if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
+    if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in STRANDED_BLOCKERS:
         yield _unmet(f"why-{blocker}", final=True, group=group.name, home=home.find_home(state, group, now_ns))
     elif home.is_bound(state, group) and state.is_standby(home_node := home.find_home(state, group, now_ns)):
         yield _unmet("why-target-standby", final=True, node=home_node)

@@ -6,13 +6,13 @@ from collections.abc import Container, Iterator
 from itertools import chain
 
 from hbcore.engine.groups.blockers import (
-    APPROVAL_BLOCKERS,
     CONSTRAINT_BLOCKERS,
     NOT_STOPPED_BLOCKERS,
     REPLICA_BLOCKERS,
     STALE_DATA_BLOCKERS,
     STANDBY_BLOCKERS,
     START_ONLY_BLOCKERS,
+    STRANDED_BLOCKERS,
     Blocker,
 )
 from hbcore.engine.groups.group import Group
@@ -52,7 +52,7 @@ def find_move_blocker(state: EngineState, node: str, group: Group, now_ns: int, 
 def find_failover_blocker(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code with which the group's `failover` setting keeps it from starting on every node, or ""."""
     blockers = _node_blockers(state, state.node_name, group, now_ns)
-    return next((code for code in blockers if code in APPROVAL_BLOCKERS or code == Blocker.TAKEOVER_SCHEDULED), "")
+    return next((code for code in blockers if code in STRANDED_BLOCKERS or code == Blocker.TAKEOVER_SCHEDULED), "")
 
 
 def find_promotion_blocker(state: EngineState, group: Group, now_ns: int) -> str:

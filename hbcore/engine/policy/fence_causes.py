@@ -1,8 +1,8 @@
 """Decide whether another node must be fenced, or what keeps it from being fenced (safety.md 11).
 
 Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
-that can run that group. There are three causes: the node has been unreachable for the grace period, it has failed to
-stop the group, or DRBD waits for it.
+that can run that group. `FenceCause` lists the causes: the node has been silent or has received nothing for the grace
+period, it has failed to stop the group, or DRBD waits for it.
 
 In a pair, silence alone does not fence a peer whose host still answers. From one side, a hung peer looks exactly like a
 firewall on either node, and no third node can settle it. Whichever node fenced first would be wrong in some of these
@@ -42,6 +42,7 @@ class FenceCause(StrEnum):
 
 
 def find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
+    """Return each group for which this node must fence the peer, with the cause. Turns are not considered."""
     verdicts = ((group, _find_cause_or_obstacle(state, peer, group, now_ns)) for group in state.groups.values())
     return [(group, verdict) for group, verdict in verdicts if isinstance(verdict, FenceCause)]
 
@@ -85,10 +86,10 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
 
 
 def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
-    """Return the obstacle if the only peer's host answers, and nothing is known against it but a lack of contact.
+    """Return the obstacle if the host of a pair's peer still answers, and a lack of contact is the only cause.
 
     The host gets a grace period of its own. Otherwise, once the heartbeats are blocked, the loss of a single probe
-    would cost it its power. After a power loss, both periods run at the same time.
+    would get it fenced. After a power loss, both periods run at the same time.
     """
     if state.uses_majority or not state.config.trusts_arp or not peer.heard_ns:  # one that was never heard is queried
         return ""
@@ -99,7 +100,7 @@ def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_
             return ""
     probes = [other.address_probe for other in state.groups.values()]
     answered_ns = max(probe.peer_confirmed_ns for probe in probes)
-    # Only completed rounds count. The time since the last one shows nothing.
+    # Only completed rounds count: a host that has not been probed since has had no chance to answer.
     silent_ns = max(probe.round_end_ns for probe in probes) - answered_ns
     if not answered_ns or silent_ns >= peer.grace_ns:
         return ""

@@ -41,7 +41,10 @@ def compute_head_start_ns(state: EngineState, peer: PeerView, groups: list[Group
 
 
 def is_race(peer: PeerView, cause: FenceCause) -> bool:
-    """True unless the only peer is in contact, has left, or is merely queried for its power state."""
+    """True if the peer may be trying to fence this node too, so that the two must take turns.
+
+    It is not if it is in contact, as after a failed stop, or has left. One that was never heard is only queried.
+    """
     return cause is not FenceCause.STOP_FAILED and not peer.left and peer.heard_ns > 0
 
 
@@ -86,6 +89,7 @@ def _count_peer_groups(state: EngineState, peer: PeerView) -> int:
 
 
 def track_held_groups(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    """Record this node's count of held groups and when it last changed, for `_is_count_shared`."""
     attempt = peer.fence_attempt
     count = len(_list_held_groups(state))
     if count != attempt.held_count or not attempt.held_since_ns:

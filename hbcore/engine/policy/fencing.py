@@ -282,7 +282,11 @@ def publish_sbd_state(state: EngineState, now_ns: int, *, lacks_sbd: bool) -> No
 
 
 def _replicate_result(state: EngineState, peer: PeerView, now_ns: int) -> None:
-    """Tell the voters that a device has fenced the peer, in the terms of `OffProof`."""
+    """Tell the voters that a device has fenced the peer.
+
+    `OffProof` has no value for a lockout, and the wire format fixes it. For a node with storage fencing, DEVICE
+    therefore means a lockout, and a loss of power is sent as OPERATOR, which is proof for every group.
+    """
     attempt = peer.fence_attempt
     means_lockout = peer.name in state.config.storage_fenced_nodes
     earlier = off.find_replicated(state, peer) if off.is_replicated(state, peer, attempt.incarnation) else None

@@ -43,7 +43,7 @@ def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:
     has_watchdog = state.uses_majority and not state.quorum_forced and not state.pulse.watchdog_error
     if not group.exclusive or not (has_watchdog or state.node_name in state.config.fenceable_nodes):
         return False
-    if group.definition.has_manual_failover:  # see `fence_causes`
+    if group.definition.has_manual_failover:  # this node may have writes that no other node has
         return False
     survivors = _list_survivors(state, now_ns)
     if state.uses_majority and len(survivors) < state.majority:

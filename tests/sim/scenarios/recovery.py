@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, CONSTRAINT_BLOCKERS, HOME_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, STRANDED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator import failover
@@ -196,7 +196,7 @@ def _is_stranded(machine: SimMachine, group: Group) -> bool:
     state = machine.engine.state
     if not state.is_enabled(group.name) or state.is_witness:
         return False
-    if home.find_blocker(state, group, machine.name, machine.now) in APPROVAL_BLOCKERS:
+    if home.find_blocker(state, group, machine.name, machine.now) in STRANDED_BLOCKERS:
         return True
     node = home.find_home(state, group, machine.now)
     if node not in state.peers:
