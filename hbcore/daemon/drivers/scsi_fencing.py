@@ -209,8 +209,11 @@ async def _register_key(device: FenceDevice) -> tuple[int, str]:
     disks = {disk: await asyncio.to_thread(scsi_reservations.can_persist, disk) for disk in device.reserved_disks}
     for persists in sorted(set(disks.values())):
         options = dict(device.options, devices=",".join(disk for disk in disks if disks[disk] == persists))
-        options |= {"aptpl": "1"} if persists else {}
-        code, output = await run_fence_agent(replace(device, options=tuple(options.items())), "on")
+        # Linux's target reports the capability even if it has no directory in which to store the keys.
+        for attempt in (options | {"aptpl": "1"}, options) if persists else (options,):
+            code, output = await run_fence_agent(replace(device, options=tuple(attempt.items())), "on")
+            if not code:
+                break
         if code:
             return code, output
     return 0, ""

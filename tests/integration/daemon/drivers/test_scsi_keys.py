@@ -124,3 +124,17 @@ async def test_new_disk_of_a_group_waits_for_all_keys_and_gets_aptpl_if_it_can(
     disks["/dev/sdb"] = RegisteredKeys(3, frozenset([1, 2]))  # node3 is down
     await async_until(lambda: not monitor.awaited_disks)
     watch.cancel()
+
+
+async def test_key_is_registered_without_aptpl_if_the_disk_rejects_that(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def register(device: FenceDevice, action: str) -> tuple[int, str]:
+        return (1, "rejected") if "aptpl" in dict(device.options) else (0, "")
+
+    monkeypatch.setattr(scsi_reservations, "read_keys", lambda disk: RegisteredKeys(1, frozenset([1])))
+    monkeypatch.setattr(scsi_fencing, "run_fence_agent", register)
+    devices = [FenceDevice("node1", "fence_scsi", (("devices", "/dev/sdb"), ("key", "1")))]
+    monitor = scsi_fencing.ScsiKeyMonitor(devices, "node1", tmp_path / "keys", lambda: None, print, lambda: False)
+    await monitor.start()
+    await async_until(lambda: not monitor.error)
