@@ -13,7 +13,8 @@ from tests.support.paths import ROOT
 NODES = ("node1", "node2")
 REMOTE = "198.51.100.1"  # reached by the default route
 UNICAST = "ucast eth0 192.168.100.1\nucast eth0 192.168.100.2"
-NAT_GROUP, NON_EXCLUSIVE, SOURCE_GROUP = re.findall(
+# The last block makes SOURCE_GROUP non-exclusive, as NON_EXCLUSIVE does too.
+NAT_GROUP, NON_EXCLUSIVE, SOURCE_GROUP, _ = re.findall(
     r"^```\w*\n(# /etc/ha\.d/.*?)^```", (ROOT / "docs/reference/network.md").read_text(), re.M | re.S
 )
 
