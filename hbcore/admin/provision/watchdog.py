@@ -27,7 +27,9 @@ def choose_device(hosts: Sequence[Host], config: ClusterConfig) -> str:
     request = pair_watchdog.build_request(config)
     try:
         offers = {host.node: host.channel.query(request) for host in hosts}
-    except ControlError:  # a host's release does not know the request
+    except ControlError as error:
+        if error.code != "unknown-request":  # that host is not upgraded yet, and would reject the setting too
+            raise
         return ""
     return pair_watchdog.select_device(offers)[0]
 

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
-from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, STRANDED_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, STRANDED_BLOCKERS, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.policy import delayed_takeover, eligibility, home
+from hbcore.engine.policy import delayed_takeover, eligibility, fence_causes, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 
@@ -107,7 +107,9 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
 
 
 def find_confirmation_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal | None:
-    """Return a refusal if the end of the group's delay would only leave it waiting for a confirmation; or None."""
+    """Return a refusal if the end of the group's delay would only leave it waiting for an operator's proof; or None."""
+    if fence_causes.is_fencing_withheld(state, group, now_ns):
+        return Refusal(f"why-{Obstacle.FENCING_WITHHELD}", {"peer": state.peer.name})
     if not eligibility.awaits_confirmation(state, group, now_ns):
         return None
     return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": state.peer.name})

@@ -36,6 +36,7 @@ from hbcore.engine.policy import (
     delayed_takeover,
     dependents,
     eligibility,
+    fence_causes,
     forced_quorum,
     health,
     home,
@@ -303,10 +304,16 @@ def _build_move_step(
     return step
 
 
-def _build_confirmation_step(state: EngineState, group: Group) -> PlanStep:
-    """Return the step of a group that this node of a pair cannot start before `hbctl fence confirm`."""
-    args = (("previous_owner", state.peer.name),)
-    return PlanStep("blocked", group.name, state.node_name, code=Obstacle.NEEDS_PROOF, args=args)
+def _find_wait_for_operator(state: EngineState, group: Group, now_ns: int) -> PlanStep | None:
+    """Return the step of a group that this node of a pair cannot start before an operator supplies the proof."""
+    if eligibility.awaits_confirmation(state, group, now_ns):
+        code = Obstacle.NEEDS_PROOF
+    elif fence_causes.is_fencing_withheld(state, group, now_ns):
+        code = Obstacle.FENCING_WITHHELD
+    else:
+        return None
+    args = (("previous_owner", state.peer.name), ("peer", state.peer.name))
+    return PlanStep("blocked", group.name, state.node_name, code=code, args=args)
 
 
 def _block_by_constraint(state: EngineState, step: PlanStep, targets: Mapping[str, str]) -> PlanStep:
@@ -365,8 +372,8 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
         source = find_active_node(state, group, now_ns)
         if name in planned or target in ("", source, before[name]):
             continue
-        if eligibility.awaits_confirmation(state, group, now_ns):
-            added.append(_build_confirmation_step(state, group))
+        if wait := _find_wait_for_operator(state, group, now_ns):
+            added.append(wait)
         elif source:
             code = _explain_move(state, group, source, target)
             added.append(PlanStep("move", name, source, target, code=code))
@@ -910,8 +917,8 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if step.kind == "blocked":
         expected = ()
-    elif eligibility.awaits_confirmation(state, group, now_ns):
-        step, expected = _build_confirmation_step(state, group), ()
+    elif wait := _find_wait_for_operator(state, group, now_ns):
+        step, expected = wait, ()
     elif not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
         if not location or report is None or report.state in STOPPED_STATES:
@@ -1402,9 +1409,10 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     warnings = [(loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)]
     expected: tuple[tuple[str, str], ...] = ((group.name, node),)
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if eligibility.awaits_confirmation(state, group, now_ns):
-        steps, expected = [_build_confirmation_step(state, group)], ()
-        warnings.append(("promote-awaits-confirmation", args))
+    if wait := _find_wait_for_operator(state, group, now_ns):
+        steps, expected = [wait], ()
+        if wait.code == Obstacle.NEEDS_PROOF:
+            warnings.append(("promote-awaits-confirmation", args))
     elif (
         is_silent
         and state.can_fence(other, group)

@@ -85,6 +85,19 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
     return cause if cause is FenceCause.SILENT and is_bystander else ""
 
 
+def is_fencing_withheld(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node of a pair would take the group from its lost peer only after `hbctl node fence`."""
+    if state.uses_majority or group.is_owner or state.peer.state(now_ns) is not PeerState.LOST:
+        return False
+    peer = state.peer
+    return (
+        state.needs_off_proof(group)
+        and state.can_fence(peer.name, group)
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns, group)
+        and _find_reason_to_spare(state, peer, group, now_ns) == Obstacle.FENCING_WITHHELD
+    )
+
+
 def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
     """Return the obstacle if the host of a pair's peer still answers, and a lack of contact is the only cause.
 

@@ -12,9 +12,11 @@ from hbcore.engine.controller import find_obstacle
 from hbcore.engine.groups.address_probe import AddressProbe
 from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.operator import planner
 from hbcore.engine.policy import fence_causes, fence_turns
 from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.engine.state import EngineState
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
 from hbcore.model.events import CarrierChanged, ProbeFinished, ProbeReply
 from tests.support.engine.majority import DB, MajoritySim
@@ -115,6 +117,24 @@ def test_operator_can_fence_a_hung_owner() -> None:
     assert sim.node(2).run_command("fence", "node1", device=True) == ""
     sim.world.run(4)
     assert sim.owners(DATABASE) == ["node2"]
+
+
+def test_plan_announces_no_fencing_of_a_host_that_answers() -> None:
+    sim = start()
+    assert sim.node(2).run_command("standby", "node2") == ""
+    sim.world.run(1)
+    sim.node(1).freeze()
+    sim.world.run(4)
+    plan = planner.plan_command(get_state(sim, 2), Command(CommandVerb.ONLINE, "node2"), sim.node(2).now)
+    assert [step.code for step in plan.steps if step.subject != "node2"] == [Obstacle.FENCING_WITHHELD]
+    assert not plan.expected
+
+
+def test_delay_is_not_ended_in_vain_while_the_host_answers() -> None:
+    sim = start(replace(PAIR, groups=(replace(PAIR.groups[0], takeover_delay_ns=60 * SECOND),)))
+    sim.node(1).freeze()
+    sim.world.run(4)
+    assert sim.node(2).run_command(CommandVerb.MOVE, "node2", group=DATABASE) == "why-fencing-withheld"
 
 
 def test_short_gap_in_the_replies_does_not_fence_a_host_whose_heartbeats_are_blocked() -> None:
