@@ -58,7 +58,7 @@ MESSAGES: dict[str, str] = {
     "handed-over": "{group}: handed over to {to} ({why})",
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
     "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
-    "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
+    "contest-over": "{group}: now running only on {node}, which announces its virtual IPs again",
     "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs",
     "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
     "blocked the virtual IPs; removing them",
@@ -664,7 +664,7 @@ MESSAGES: dict[str, str] = {
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
     # Only in the histories that 1.0.0 has stored.
     "fencing-standby": "fencing the standby {node}: it has stopped receiving heartbeats, and could fence the owner",
-    "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
+    "fenced": "{node} was fenced, as confirmed by its fence device",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. If you have verified that it is off: `hbctl fence confirm {node}`",
     "alarm-not-confirmed-off": "{node} has not been seen since startup and its fence device does not report it off "
