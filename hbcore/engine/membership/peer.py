@@ -415,11 +415,19 @@ class PeerView(Struct):
         return now_ns - self.two_way_since_ns
 
     def confirm_off(self, at_ns: int, *, by_device: bool, is_lockout: bool = False) -> None:
-        """Record that the peer is confirmed to be off or locked out. Any later heartbeat from it revokes that."""
-        is_lockout = is_lockout and (self.confirmation is None or self.confirmation.is_lockout)
-        was_fenced = self.confirmation is not None and self.confirmation.by_device
+        """Record that the peer is confirmed to be off or locked out. Any later heartbeat from it revokes that.
+
+        Only the word of a power device outlasts a later confirmation. A lockout and an operator's word must not add up
+        to one: the result would overrule the replies of a host that is still running.
+        """
+        earlier = self.confirmation
+        was_powered_off = earlier is not None and earlier.by_device and not earlier.is_lockout
         self.confirmation = Confirmation(
-            at_ns, self.incarnation, by_device or was_fenced, by_operator=not by_device, is_lockout=is_lockout
+            at_ns,
+            self.incarnation,
+            by_device or was_powered_off,
+            by_operator=not by_device,
+            is_lockout=is_lockout and not was_powered_off,
         )
 
     def group_history(self, wire_id: int) -> PeerGroupHistory:

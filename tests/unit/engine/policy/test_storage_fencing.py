@@ -16,7 +16,7 @@ from tests.support.sim.configs import build_cluster, with_fence_devices, with_st
 
 DISK, SHARE = "mysqld0", "mysqld1"  # storage fencing covers only the first
 
-pytestmark = pytest.mark.parametrize("nodes", [2, 3])
+both_modes = pytest.mark.parametrize("nodes", [2, 3])
 
 
 def build_config(nodes: int) -> ClusterConfig:
@@ -57,6 +57,7 @@ def confirm_off(sim: MajoritySim) -> None:
 
 
 @pytest.mark.parametrize("is_unlisted", [False, True], ids=["other-storage", "unlisted-disk"])
+@both_modes
 def test_lockout_starts_only_the_covered_group_and_a_confirmation_the_other(nodes: int, is_unlisted: bool) -> None:
     config = with_storage_fencing(build_config(nodes), DISK, *[SHARE] * is_unlisted)
     sim = lose_owner(config, unlisted=SHARE * is_unlisted)
@@ -67,6 +68,7 @@ def test_lockout_starts_only_the_covered_group_and_a_confirmation_the_other(node
     assert sim.owners(SHARE) == ["node2"]
 
 
+@both_modes
 def test_node_is_not_locked_out_for_groups_that_would_wait_anyway(nodes: int) -> None:
     sim = lose_owner(with_storage_fencing(build_config(nodes)))
     assert (sim.owners(DISK), sim.owners(SHARE), list_fences(sim)) == ([], [], [])
@@ -75,6 +77,7 @@ def test_node_is_not_locked_out_for_groups_that_would_wait_anyway(nodes: int) ->
 
 
 @pytest.mark.parametrize(("covered", "fences"), [((DISK, SHARE), 1), ((DISK,), 2), ((), 1)])
+@both_modes
 def test_power_device_follows_or_replaces_a_lockout_that_does_not_suffice(
     nodes: int, covered: tuple[str, ...], fences: int
 ) -> None:
@@ -85,6 +88,7 @@ def test_power_device_follows_or_replaces_a_lockout_that_does_not_suffice(
 
 
 @pytest.mark.parametrize("keeps_storage_fencing", [True, False])
+@both_modes
 def test_power_device_that_is_added_after_a_lockout_must_still_act(nodes: int, keeps_storage_fencing: bool) -> None:
     powered = with_fence_devices(build_config(nodes))
     sim = lose_owner(with_storage_fencing(build_config(nodes), DISK))
@@ -95,6 +99,7 @@ def test_power_device_that_is_added_after_a_lockout_must_still_act(nodes: int, k
     assert (sim.owners(DISK), sim.owners(SHARE)) == (["node2"], [])
 
 
+@both_modes
 def test_new_group_waits_for_its_preferred_node_to_register_a_key(nodes: int) -> None:
     config = with_storage_fencing(build_config(nodes), DISK, SHARE)
 
@@ -114,3 +119,20 @@ def test_new_group_waits_for_its_preferred_node_to_register_a_key(nodes: int) ->
     daemon.inspect_host()
     sim.run(1)
     assert sim.owners(SHARE) == ["node1"]
+
+
+@pytest.mark.parametrize("devices", [(True, False), (False, True)], ids=["lockout-first", "confirmation-first"])
+def test_lockout_does_not_overrule_the_replies_that_disprove_a_confirmation(devices: tuple[bool, bool]) -> None:
+    sim = MajoritySim(with_storage_fencing(build_config(2), DISK))
+    sim.run(1)
+    sim.node(1).kill_hbcored()  # so it does not notice its lockout
+    sim.node(1).power_off = lambda: None  # type: ignore[method-assign]
+    for ip in sim.world.config.virtual_ips:  # only its own address still answers
+        sim.node(1).remove_address(ip)
+    sim.world.run(8)
+    for device in devices:
+        assert sim.node(2).run_command("fence", "node1", device=device) == ""
+        sim.world.run(4)
+    started = {name for name, _ in sim.node(2).kernel.services}
+    assert started == {DISK}
+    assert any(name == SHARE for name, _ in sim.node(1).kernel.services)
