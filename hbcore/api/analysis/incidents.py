@@ -1117,6 +1117,8 @@ class _Narrator:
             if _get_nested_code(advice) in _FAILOVER_CONFIRMATIONS and self._may_confirm_off(node):
                 action = Action(verb="fence", node=node, confirm_off=True)
                 return self._advise("confirm-and-move", action=action, node=node, group=group.display_name)
+            if _get_nested_code(advice) == "remedy-why-fencing-withheld" and (peer := get_argument(advice, "peer")):
+                return self._advise("restore-or-fence", action=Action(verb="fence", node=peer), view="links", node=peer)
         return None
 
     def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:

@@ -162,6 +162,8 @@ def _advise_on_failover(state: EngineState, group: Group, now_ns: int) -> str:
             return coded("failover-confirm", group=name, node=args["node"])
         case failover.Refusal(failover.STARTED_ALONE, args):
             return coded("failover-confirm-alone", group=name, node=args["peer"])
+        case failover.Refusal(failover.FENCING_WITHHELD, args):
+            return coded("remedy-why-fencing-withheld", peer=args["peer"])
         case _:
             return coded("failover-later", group=name)
 

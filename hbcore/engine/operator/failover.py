@@ -25,6 +25,7 @@ FAILOVER_IGNORES = frozenset({Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY
 # The status gives its own advice for these refusals.
 NEEDS_CONFIRMATION = "failover-needs-confirmation"
 STARTED_ALONE = "why-started-alone"
+FENCING_WITHHELD = f"why-{Obstacle.FENCING_WITHHELD}"
 
 
 class Refusal(NamedTuple):
@@ -109,7 +110,7 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
 def find_confirmation_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal | None:
     """Return a refusal if the end of the group's delay would only leave it waiting for an operator's proof; or None."""
     if fence_causes.is_fencing_withheld(state, group, now_ns):
-        return Refusal(f"why-{Obstacle.FENCING_WITHHELD}", {"peer": state.peer.name})
+        return Refusal(FENCING_WITHHELD, {"peer": state.peer.name})
     if not eligibility.awaits_confirmation(state, group, now_ns):
         return None
     return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": state.peer.name})

@@ -127,7 +127,7 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
         plan = _guard_homes(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
-        plan = _add_consequences(state, plan, now_ns)
+        plan = _add_fencing(state, _add_consequences(state, plan, now_ns), now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
     # Whatever its verb, a command that gets a node fenced is as dangerous as `hbctl node fence`.
@@ -398,6 +398,31 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
         warnings=tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, added)))),
         expected=(*plan.expected, *expected),
     )
+
+
+def _add_fencing(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
+    """Begin the plan with the fencing of each lost holder that is spared only because no node may replace it yet."""
+    verb = plan.command.verb
+    if plan.fenced_home or (verb in SELF_CONTAINED_VERBS and verb is not CommandVerb.MAINTENANCE_OFF):
+        return plan
+    fences = {
+        name: steps
+        for name, group in state.groups.items()
+        if (steps := list(_forecast_fencing(state, group, locate_group(state, group, now_ns), now_ns)))
+        and not fence_causes.is_fencing_withheld(state, group, now_ns)
+    }
+    if not fences:
+        return plan
+    before, targets = place_groups(state, now_ns), _forecast_plan(state, plan, now_ns)
+    after = _assume_executed(state, plan, now_ns)
+    added = (
+        step
+        for name, steps in fences.items()
+        for step in steps
+        if before[name] in ("", step.node) and targets[name] not in ("", step.node) and step not in plan.steps
+        if not failover.is_awaited(after, state.groups[name], now_ns)
+    )
+    return replace(plan, steps=(*dict.fromkeys(added), *plan.steps))
 
 
 def _build_dependent_stops(state: EngineState, plan: CommandPlan, unplaced: list[str], now_ns: int) -> list[PlanStep]:

@@ -110,6 +110,30 @@ def test_move_that_gets_the_lost_owner_fenced_needs_consent() -> None:
     assert "plan-power-off" in [effect.message.code for effect in plan.effects if effect.message]
 
 
+@pytest.mark.parametrize("nodes", [2, 3])
+@pytest.mark.parametrize(
+    ("obstacle", "action"),
+    [
+        (("group-stop", "", GROUP), Action(verb="group-start", group=GROUP)),
+        (("standby", "node2", ""), Action(verb="online", node="node2")),
+        (("maintenance-on", "node2", ""), Action(verb="maintenance-off", node="node2")),
+    ],
+    ids=["start", "online", "maintenance-off"],
+)
+def test_command_that_lets_a_lost_owner_be_fenced_needs_consent(
+    nodes: int, obstacle: tuple[str, str, str], action: Action
+) -> None:
+    sim = MajoritySim(with_fence_devices(database_config(nodes, witnesses=nodes - 2)))
+    sim.node(1).power_off()
+    sim.run(1.5)
+    assert sim.node(2).run_command(*obstacle) == ""
+    sim.run(1)
+    assert lacks_consent(run_script(sim, 2, action))
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.run(1)
+    assert run_script(sim, 2, action).refusal is None
+
+
 def test_only_a_cleanup_with_consent_ends_the_wait_for_a_removed_node() -> None:
     sim = MajoritySim(database_config())
     group = get_engine(sim, 3).state.groups[GROUP]

@@ -256,6 +256,18 @@ def test_only_a_move_ends_the_delay_of_a_failover(nodes: int) -> None:
     assert wait_for_result(sim, 30).done_ns
 
 
+def test_delayed_failover_from_a_host_that_answers_begins_with_node_fence() -> None:
+    sim = start(2, True, 300 * SECOND)
+    sim.node(1).can_boot = False
+    sim.partition(1)
+    sim.run(8)
+    assert get_advice(sim) == "hbctl node fence node1"
+    assert sim.node(2).run_command("fence", "node1", device=True) == ""
+    sim.run(3)
+    move(sim)
+    assert wait_for_result(sim, 5).done_ns
+
+
 @pytest.mark.parametrize(("protected", "verb"), [(True, "group-move"), (False, "drbd-promote")])
 def test_drbd_group_gets_its_new_home_only_after_the_fencing(protected: bool, verb: str) -> None:
     sim = boot_replicated(replicated_config(takeover_delay_ns=MANUAL_TAKEOVER), protected=protected)

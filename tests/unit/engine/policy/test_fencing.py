@@ -92,7 +92,7 @@ def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
     pair = with_fence_devices(build_cluster(2, groups, exclusive_groups=groups))
     sim = MajoritySim(pair)
     sim.world.fence_devices_fail = True
-    sim.partition(1)
+    sim.world.network.pairs_cut.add("eth0")
     for number in reloads:
         assert sim.node(number).hot_restart(pair) == ""
         sim.world.run(interval_s)
