@@ -5,27 +5,20 @@ A pair does not fence a silent peer whose host answers, so only a watchdog lets 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-from msgspec.structs import replace
-
 from hbcore.admin.change.changeset import find_daemon, is_host_config
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import query_peers
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_finding
+from hbcore.admin.watchdog_choice import KEY, build_request, is_applicable, select_device
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import ChooseWatchdog, WatchdogOffer
 from hbcore.config.edit import yaml_edit
 from hbcore.config.load import parse_draft
-from hbcore.host.watchdog_devices import LEGACY_DEVICE
 from hbcore.host.watchdog_setup import choose_watchdog
-from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.watchdog import compute_pair_timeout_ns, derive_watchdog_policy, is_fenced_pair
-
-KEY = ("pair_watchdog",)
+from hbcore.model.config import ClusterConfig
+from hbcore.model.watchdog import is_fenced_pair
 
 
 def add_to_plan(editor: GroupFileEditor, context: AdminContext) -> None:
@@ -56,31 +49,9 @@ def add_to_plan(editor: GroupFileEditor, context: AdminContext) -> None:
         editor.notes.append(make_finding("note", "pair-watchdog-omitted", reason=obstacle))
 
 
-def is_applicable(config: ClusterConfig) -> bool:
-    """True if `pair_watchdog` would take effect."""
-    return derive_watchdog_policy(replace(config, pair_watchdog=LEGACY_DEVICE)).is_pair_watchdog
-
-
-def build_request(config: ClusterConfig) -> ChooseWatchdog:
-    return ChooseWatchdog(timeout_s=compute_pair_timeout_ns(config) // SECOND)
-
-
 def make_local_offer(request: ChooseWatchdog) -> WatchdogOffer:
     choice = choose_watchdog(request.timeout_s)
     return WatchdogOffer(device=choice.device, obstacle=choice.obstacle, program=choice.program)
-
-
-def select_device(offers: Mapping[str, WatchdogOffer]) -> tuple[str, str]:
-    """Return the device that all these nodes offer and "", or "" and the coded reason why there is none."""
-    for node, offer in sorted(offers.items()):
-        if offer.obstacle == "in-use":
-            return "", coded("pair-watchdog-in-use", node=node, program=offer.program or "?")
-        if offer.obstacle in ("container", "unsuitable"):
-            return "", coded(f"pair-watchdog-{offer.obstacle}", node=node)
-        if not offer.device:
-            return "", coded("pair-watchdog-unknown", node=node)
-    devices = sorted({offer.device for offer in offers.values()})
-    return (devices[0], "") if len(devices) == 1 else ("", coded("pair-watchdog-differs", devices=", ".join(devices)))
 
 
 def _collect_offers(request: ChooseWatchdog, config: ClusterConfig, context: AdminContext) -> dict[str, WatchdogOffer]:

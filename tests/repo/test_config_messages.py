@@ -23,6 +23,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     **{code: {"option"} for code in ha_cf_directives.REJECTED.values()},
     **{code: set() for code in (*ldirectord.IGNORED.values(), *ldirectord.UNSUPPORTED_SERVICES.values())},
     **{code: {"group", "node", "to", "delay", "allowance"} for _, code in OUTCOMES.values()},
+    "power-loss-confirm-pair": {"group", "node"},
     "power-loss-confirm-storage": {"group", "node"},
     "deadtime-slow": {"deadtime", "default"},
     "unsupported-stonith-agent": {"option", "type", "agent"},

@@ -277,9 +277,9 @@ TIMING = {
     "node-not-fenced": "{node} has no fence device, so the cluster cannot make sure that it is off before taking over "
     "its exclusive groups. Add one with `hbctl fence add {node}`",
     "power-loss-timed": "if {node} loses power, {to} starts {group} after about {delay}",
-    "power-loss-unfenced": "if {node} loses power, {to} starts {group} after about {delay}, without proof that it has "
-    "stopped (`unfenced_disk: accept`). If {node} is only paused, or cut off and not done stopping within {allowance} "
-    "(`stop_allowance`), both nodes run it",
+    "power-loss-unfenced": "if {node} loses power, {to} starts {group} after about {delay} without proof "
+    "(`unfenced_disk: accept`). If {node} is only paused, or takes over {allowance} to stop it (`stop_allowance`), "
+    "both nodes run it",
     "power-loss-fenced": "if {node} loses power, {to} starts {group} once the fence device confirms that {node} is off",
     "power-loss-leader": "if the leader loses power, {group} is down until its service elects a new one",
     "power-loss-no-node": "if {node} loses power, {group} stays down: no other node can run it",
@@ -293,8 +293,8 @@ TIMING = {
     "power-loss-confirm-storage": "if {node} loses power, {group} stays down until {node} returns or you run `hbctl "
     "fence confirm {node}`, because storage fencing does not cover the group",
     "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
-    "Automatic failover needs a power fence device. With another proof or `unfenced_disk: accept`, `stale_data: allow` "
-    "gives one too, but can lose writes",
+    "Automatic failover needs power fencing, or `stale_data: allow`, which can lose writes, with another proof or "
+    "`unfenced_disk: accept`",
     "power-loss-drbd-unprotected": "if {node} loses power, {group} stays down until you run `hbctl drbd promote "
     "{group}` on {to} and, without fencing, `hbctl fence confirm {node}`. Automatic failover needs a power fence "
     "device, and either DRBD's fencing settings or `stale_data: allow`, which can lose writes",

@@ -16,7 +16,7 @@ ends 33
     5.400  node2  node1 is unreachable (no heartbeat within deadtime)
     9.600  node2  drbd0: DRBD resource r0 has lost its connection to node1
     9.902  node2  fencing node1: it is unreachable and may still be running a group
-   10.703  node2  node1 was fenced, as confirmed by its fence device. Its groups can now fail over
+   10.703  node2  node1 was fenced, as confirmed by its fence device
    10.703  node2  drbd0: node2 is preparing to take over
    10.903  node2  drbd0: taken over by node2 because node1 was unreachable
    11.000  node2  drbd0: DRBD resource r0 continues without node1, which is off

@@ -16,7 +16,7 @@ ends 43
    30.000  *      node1 loses power
    30.000  *      node1 stopped serving exclusive0
    39.902  node2  fencing node1: it is unreachable and may still be running a group
-   40.703  node2  node1 was fenced, as confirmed by its fence device. Its groups can now fail over
+   40.703  node2  node1 was fenced, as confirmed by its fence device
    40.703  node2  exclusive0: node2 is preparing to take over
    40.903  node2  exclusive0: taken over by node2 because node1 was unreachable
    40.906  *      node2 is serving exclusive0

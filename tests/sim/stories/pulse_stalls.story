@@ -26,7 +26,7 @@ ends 32
    18.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    18.000  node2  node1 joined
    18.000  node2  non-exclusive0: split brain: also running on node1, which must stop it
-   18.000  node2  non-exclusive0: split brain resolved; now running only on node2, which announces its virtual IPs again
+   18.000  node2  non-exclusive0: now running only on node2, which announces its virtual IPs again
    18.082  node1  node2 joined
    19.100  node2  non-exclusive0: moving to node1 (failback)
    19.123  node2  non-exclusive0 stopped (failback)

@@ -39,7 +39,7 @@ ends 70
    58.100  node2  non-exclusive0: split brain: also running on node1, which must stop it
    58.100  node1  node2 restarted
    58.100  node1  node2 joined
-   58.101  node2  non-exclusive0: split brain resolved; now running only on node2, which announces its virtual IPs again
+   58.101  node2  non-exclusive0: now running only on node2, which announces its virtual IPs again
    59.101  node2  non-exclusive0: moving to node1 (failback)
    59.124  node2  non-exclusive0 stopped (failback)
    59.124  *      node2 stopped serving non-exclusive0

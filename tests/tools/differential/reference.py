@@ -56,7 +56,7 @@ class Rule(StrEnum):
     DEAD_SERVICE = "A dead service restarts despite a failed stop"
     NON_EXCLUSIVE = "Non-exclusive groups are tolerant"
     INDISPENSABLE = "An indispensable node is not fenced"
-    UNFENCED = "A majority needs proof that a lost owner is off"
+    UNFENCED = "A takeover needs proof that a lost owner is off"
     HARMLESS_NODE = "A harmless node is not fenced"
 
 
@@ -277,7 +277,7 @@ class Reference(SimulatedPacemaker):
             return stops
         cib = self.cib
         case = self.case
-        if cib.lost and case.exclusive and not case.fencing and case.node_count > 2 and self._apply_rule(Rule.UNFENCED):
+        if cib.lost and case.exclusive and not case.fencing and self._apply_rule(Rule.UNFENCED):
             return []
         for node in () if cib.fencing else cib.lost:
             self.forget_node(node)

@@ -11,11 +11,11 @@ from unittest import mock
 
 from hbcore.api.client.public import UnknownHostKey
 from hbcore.api.errors import make_message
-from hbcore.api.schema.changes import OverlapQuestion
+from hbcore.api.schema.changes import FencingQuestion, OverlapQuestion
 from hbtui.demo import Demo, DemoClientStats, DemoLabState, DemoNodeState
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.loading import LoadingDialog
-from screens.dialogs.overlap import OverlapDialog
+from screens.dialogs.overlap import FencingOfferDialog, OverlapDialog
 from screens.dialogs.split_brain import SplitBrainDialog
 from screens.group_wizard import GroupWizard
 from screens.setup.flow import Flow, FormStep
@@ -36,6 +36,16 @@ def build_overlap_question() -> OverlapQuestion:
         advice=make_message("overlap-advice"),
         if_yes=make_message("power-loss-timed", node="node1", to="node2", group="web", delay="600ms"),
         if_no=make_message("power-loss-confirm", node="node1", group="web"),
+    )
+
+
+def build_fencing_question() -> FencingQuestion:
+    args = {"group": "db", "disks": "/dev/disk/by-id/wwn-0x5000c500a1b2c3d4"}
+    return FencingQuestion(
+        question=make_message("fencing-offer-question", **args),
+        advice=make_message("fencing-offer-advice"),
+        if_yes=make_message("fencing-offer-if-yes", **args),
+        if_no=make_message("fencing-offer-if-no", **args),
     )
 
 
@@ -98,6 +108,8 @@ async def visit_commands(tui: Recorder) -> None:
     await tui.capture_dialog("host key")
     await tui.call(tui.app.push_screen, OverlapDialog(build_overlap_question()))
     await tui.capture_dialog("two copies")
+    await tui.call(tui.app.push_screen, FencingOfferDialog(build_fencing_question()))
+    await tui.capture_dialog("storage fencing")
     await tui.call(tui.app.push_screen, SplitBrainDialog(build_comparison("db", *NODES[:2])))
     await tui.capture_dialog("DRBD split brain")
 
