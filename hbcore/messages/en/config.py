@@ -295,9 +295,9 @@ TIMING = {
     "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
     "Automatic failover needs power fencing, or `stale_data: allow`, which can lose writes, with another proof or "
     "`unfenced_disk: accept`",
-    "power-loss-drbd-unprotected": "if {node} loses power, {group} stays down until you run `hbctl drbd promote "
-    "{group}` on {to} and, without fencing, `hbctl fence confirm {node}`. Automatic failover needs a power fence "
-    "device, and either DRBD's fencing settings or `stale_data: allow`, which can lose writes",
+    "power-loss-drbd-unprotected": "if {node} loses power, {group} waits for `hbctl drbd promote {group}` on {to} and, "
+    "without fencing, `hbctl fence confirm {node}`. To make that automatic, configure power fencing and DRBD's fencing "
+    "settings",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
     "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
     "the fence devices need",
