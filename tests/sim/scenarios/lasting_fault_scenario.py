@@ -316,6 +316,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
             recovery.end_damping(victim)
         if world.now > operator_ns:
             recovery.approve_takeovers(world, victim)
+            recovery.fence_answering_node(victim)
             for peer in victim.peers:
                 if not peer.powered:
                     peer.boot()

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, STRANDED_BLOCKERS, Blocker
+from hbcore.engine.controller import find_obstacle
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, STRANDED_BLOCKERS, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator import failover
@@ -21,6 +22,7 @@ from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import longest_fence_attempt_ns
 from tests.support.sim.health_observer import is_outage_unreported
+from tests.support.sim.invariants.history import is_responsive
 from tests.support.sim.invariants.liveness import is_serving
 
 RECOVERY_LIMIT_S = 75
@@ -154,6 +156,16 @@ def power_off_obstructing_node(machine: SimMachine) -> None:
         if is_kept and group.phase is GroupPhase.FOUND and not group.exclusive:
             machine.power_off()
             return
+
+
+def fence_answering_node(machine: SimMachine) -> None:
+    """Fence a silent node of a pair whose host answers, as its peer's alarm advises, unless a watchdog must do that."""
+    peer = machine.peers[0]
+    if peer.engine is None or (machine.config.watchdog and not is_responsive(machine)):
+        return
+    state = peer.engine.state
+    if any(find_obstacle(state, group, peer.now) == Obstacle.FENCING_WITHHELD for group in state.groups.values()):
+        peer.run_command(CommandVerb.FENCE, machine.name, device=True)
 
 
 def end_damping(machine: SimMachine) -> None:
