@@ -17,6 +17,7 @@ from hbcore.api.requests.host import DescribeNode, ResumeGroups, StartDaemon, St
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.status import ClusterStatus
+from hbcore.messages.coded_text import coded
 
 JOIN_TIMEOUT_S = 60.0
 VERSION_TIMEOUT_S = 30.0  # for an outdated node to fetch and load the newest version
@@ -112,7 +113,9 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     if not steps and (refusal := _describe_errors(errors)):
         raise ControlError.from_message(refusal)
     absent = [name for name in errors if _is_absent(name, statuses)]
-    steps += [make_message("start-all-step-absent", node=name, error=errors[name]) for name in absent]
+    is_pair = all(len(node.nodes) == 2 for node in nodes.descriptions.values())  # it fences no peer that it never heard
+    warning = "start-all-step-absent-peer" if is_pair else "start-all-step-absent"
+    steps += [make_message(warning, node=name, error=errors[name]) for name in absent]
     details = {"nodes": list(previews), "absent": absent}
     draft = DraftResult(command=f"{request.format_command()} --all", steps=steps, details=details)
     plan = ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
@@ -165,9 +168,12 @@ def _is_absent(name: str, statuses: Collection[ClusterStatus]) -> bool:
 
 
 def _describe_errors(errors: dict[str, ControlError]) -> Message | None:
-    if not errors:
-        return None
-    return make_message("start-all-failed", nodes=", ".join(errors), error=next(iter(errors.values())))
+    """Return one message with each node's own error, since they may need different remedies."""
+    message = None
+    for name, error in reversed(errors.items()):
+        text = error if message is None else coded("start-all-failed-too", error=error, others=message.coded)
+        message = make_message("start-all-failed", nodes=name, error=text)
+    return message
 
 
 def _resume_groups(nodes: ClusterNodes, names: Collection[str], on_progress: ProgressCallback) -> ApplyResult:

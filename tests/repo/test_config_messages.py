@@ -25,6 +25,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     **{code: {"group", "node", "to", "delay", "allowance"} for _, code in OUTCOMES.values()},
     "power-loss-confirm-pair": {"group", "node"},
     "power-loss-confirm-storage": {"group", "node"},
+    "power-loss-manual-confirm": {"group", "node"},
     "deadtime-slow": {"deadtime", "default"},
     "unsupported-stonith-agent": {"option", "type", "agent"},
     "unsupported-stonith-manual": {"option", "type"},

@@ -75,6 +75,8 @@ def _describe(config: ClusterConfig, group: GroupDef, step: PlanStep) -> Problem
         code = "power-loss-confirm-storage"
     if code == "power-loss-confirm" and not config.uses_majority:  # a watchdog proves nothing to a single peer
         code = "power-loss-confirm-pair"
+    if code == "power-loss-manual" and config.fence_method(step.node, group) == "manual":
+        code = "power-loss-manual-confirm"
     args = {
         "group": group.display_name,
         "node": step.node,

@@ -130,6 +130,7 @@ class OutageStep(Struct, frozen=True):
         silence_s: For "lost", the time since the node's last heartbeat; 0 if that is unknown, as with Pacemaker.
         last_resource: For a failed stop and Pacemaker's operations, the group's last enabled resource at that time.
         title: With hbcored, the group's display name at that time.
+        is_confirmation: For "fenced", an operator has confirmed that the node is off.
     """
 
     at: float
@@ -143,6 +144,7 @@ class OutageStep(Struct, frozen=True):
     silence_s: float = 0.0
     last_resource: str = ""
     title: str = ""
+    is_confirmation: bool = False
 
 
 class Outage(Struct, frozen=True, kw_only=True):
@@ -231,8 +233,7 @@ def add_measured_downtime(
     """
     last: dict[tuple[str, OutageCause], float] = {}
     for outage in find_outages(events, status):
-        was_delayed = any(step.kind in ("fence-failed", *FAILURE_KINDS) for step in outage.steps)
-        if outage.downtime_s is not None and outage.destination and not (outage.is_lower_bound or was_delayed):
+        if outage.downtime_s is not None and outage.destination and not (outage.is_lower_bound or _was_delayed(outage)):
             last[outage.group, outage.cause] = max(outage.downtime_s, 1.0 if outage.is_approximate else 0.0)
     completed = []
     for effect in effects:
@@ -243,6 +244,13 @@ def add_measured_downtime(
         else:
             completed.append(effect)
     return completed
+
+
+def _was_delayed(outage: Outage) -> bool:
+    """True if a failure, an operator or a boot decided how long the outage took, so that it predicts no other."""
+    if outage.cause == "node-lost" and outage.destination == outage.source:
+        return True
+    return any(step.is_confirmation or step.kind in ("fence-failed", *FAILURE_KINDS) for step in outage.steps)
 
 
 def format_downtime(outage: Outage, now: float = 0.0) -> str:
@@ -371,6 +379,7 @@ class _Replay:
             code = event.code
             if code in _NODE_EVENTS:
                 step = OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
+                step = replace(step, is_confirmation=code == "asked-fence")
                 yield replace(step, silence_s=_get_seconds(event)) if step.kind == "lost" else step
             elif code == "resource-failed" and event.severity == "warning":
                 continue  # `on_fail: ignore`: no recovery follows

@@ -221,6 +221,8 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: 
             groups = [group for group in groups if group.exclusive]
         uncovered += [group.display_name for group in groups if group.name not in covered_groups]
     fix = _find_text("fix", exposure.name)
+    if exposure.name == MANUAL_FAILOVER:
+        fix = _find_single_fix(exposure.groups, status) or fix
     if status.is_pacemaker and exposure.name in ("no-fencing", UNFENCED_NODE):
         fix = format_message("risk-add-stonith", command=COMMAND_SUPPORT["fence add"].alternative)
     return Risk(
@@ -236,6 +238,18 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: 
         uncovered=uncovered,
         acceptance=acceptance,
     )
+
+
+def _find_single_fix(groups: list[GroupStatus], status: ClusterStatus) -> str:
+    """Return the fix if all of these groups wait for an operator for one and the same reason; otherwise ""."""
+    if status.is_pacemaker or any(status.list_group_replicas(group) for group in groups):
+        return ""
+    fenced = {device.node for device in status.fence_devices}
+    if all(group.home and fenced.issuperset(group.prefer) for group in groups):
+        return format_message("risk-fix-has-home")
+    if not fenced and not any(group.home for group in groups):
+        return format_message("risk-fix-awaits-proof")
+    return ""
 
 
 def _describe_stake(exposure: _Exposure, status: ClusterStatus) -> str:

@@ -50,12 +50,14 @@ from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
-from hbcore.daemon.api.reasons import group_message_args
+from hbcore.daemon.api.reasons import explain_awaited_proof, explain_silent_source, group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.operator import config_forecast, planner
+from hbcore.engine.operator.postconditions import Unmet
 from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.group_options import GROUP_OPTIONS
 from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
@@ -373,8 +375,17 @@ class DaemonBackend:
         else:
             unknown = make_message("no-such-command-id", command_id=str(ticket))
             return SettleResult(done=True, ok=False, messages=[unknown])
-        messages = [self._make_message(condition.code, condition.args) for condition in unmet]
+        messages = [self._describe_unmet(condition, now_ns) for condition in unmet]
         return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
+
+    def _describe_unmet(self, condition: Unmet, now_ns: int) -> Message:
+        """Return why a command has not taken effect. A start that only an operator can unblock says so."""
+        state = self._engine.state
+        group = state.groups.get(dict(condition.args).get("group", ""))
+        if condition.code == "not-started-yet" and group and (reason := explain_awaited_proof(state, group, now_ns)):
+            args = (*condition.args, ("reason", add_remedy(reason)))
+            return self._make_message("not-started-because", args)
+        return self._make_message(condition.code, condition.args)
 
     async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
         if self.drbd is None:
@@ -483,17 +494,31 @@ class DaemonBackend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
+    def _explain_blocker(self, code: str, name: str, target: str, args: Mapping[str, str]) -> str:
+        """Return why the group `name` cannot go to the node `target`, and the remedy."""
+        state = self._engine.state
+        # A node has contact with itself, so this blocker concerns the peer that has the group.
+        if code == Blocker.PEER_ONE_WAY and target == state.node_name and name in state.groups:
+            return add_remedy(explain_silent_source(state, state.groups[name], clock.now_ns()))
+        return add_remedy(coded(f"why-{code}", **self._message_args(name, target) | dict(args)))
+
     def _to_api_effects(
-        self, steps: Iterable[PlanStep], names: Mapping[str, str], *, is_node_loss: bool = False
+        self, steps: Iterable[PlanStep], names: Mapping[str, str], *, is_node_loss: bool = False, fenced: str = ""
     ) -> list[PlannedEffect]:
+        """Convert the steps of a plan. `fenced` is the node that the command fences or confirms to be off."""
         effects = []
         for step in steps:
             args = _format_args(step.code, (("group", step.subject), *step.args), names)
             message = None
-            if step.code:
-                message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
-                text = coded(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
-                message = Message(code=message_code, text=add_remedy(text))
+            if fenced and step.code == Blocker.HOME_ABSENT and self._message_args(step.subject, "")["home"] == fenced:
+                # The advice for the present state would be to get the proof that this command gives.
+                args["repair"] = coded("failover-move", group=args["group"], node=step.to or step.node)
+            if step.code and step.kind == "blocked":
+                text = self._explain_blocker(step.code, step.subject, args.get("node", ""), args)
+                message = Message(code=f"why-{step.code}", text=text)
+            elif step.code:
+                text = coded(step.code, **self._message_args(step.subject, args.get("node", "")) | args)
+                message = Message(code=step.code, text=add_remedy(text))
             effects.append(
                 PlannedEffect(
                     kind=step.kind,
@@ -515,8 +540,8 @@ class DaemonBackend:
         args = name_groups(code, engine_args, self._engine.state.config.display_names)
         if "reason" in args:
             peer = args.get("other", args.get("node", ""))
-            why_args = self._message_args(dict(engine_args).get("group", ""), peer) | args | {"node": peer}
-            args["reason"] = add_remedy(coded(f"why-{args['reason']}", **why_args))  # it is about the target node
+            group = dict(engine_args).get("group", "")
+            args["reason"] = self._explain_blocker(args["reason"], group, peer, args | {"node": peer})
         return Message(code=code, text=add_remedy(coded(code, **args)))
 
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
@@ -525,10 +550,12 @@ class DaemonBackend:
             refusal = self._describe_refusal(plan.refused, plan.refused_args)
             return replace(self._make_empty_plan(action), refusal=refusal)
         changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
+        fenced = plan.command.node if plan.command.verb is CommandVerb.FENCE else ""
+        is_node_loss = plan.command.verb in NODE_LOSS_VERBS
         api_plan = replace(
             self._make_empty_plan(action, level=plan.level),
             undo_id=encode_record(UndoRecord(changes)) if changes else "",
-            effects=self._to_api_effects(plan.steps, names, is_node_loss=plan.command.verb in NODE_LOSS_VERBS),
+            effects=self._to_api_effects(plan.steps, names, is_node_loss=is_node_loss, fenced=fenced),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
         if plan.fenced_home or plan.command.verb in (

@@ -299,6 +299,20 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     return code
 
 
+def explain_awaited_proof(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the coded reason if the group waits for an operator to prove that its lost owner is off; otherwise ""."""
+    code = explain_not_running(state, group, now_ns)
+    if code not in (Obstacle.NEEDS_PROOF, Obstacle.FENCING_WITHHELD):
+        return ""
+    return coded(f"why-{code}", **group_message_args(state, group, {}, now_ns))
+
+
+def explain_silent_source(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the coded reason why this node cannot take the group from a peer without two-way contact."""
+    args = group_message_args(state, group, {}, now_ns)
+    return explain_awaited_proof(state, group, now_ns) or coded(f"why-{Blocker.PEER_ONE_WAY}", **args)
+
+
 def has_left_blocked(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the peer has shut down although it failed to stop the group, and is not known to be off since.
 

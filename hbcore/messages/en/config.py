@@ -285,6 +285,8 @@ TIMING = {
     "power-loss-no-node": "if {node} loses power, {group} stays down: no other node can run it",
     "power-loss-delayed": "if {node} loses power, {group} stays down for at least {delay} (`failover` in hbcore.yaml)",
     "power-loss-manual": "if {node} loses power, {group} stays down until you run `hbctl group move {group} NODE`",
+    "power-loss-manual-confirm": "if {node} loses power, {group} stays down until {node} returns, or you run `hbctl "
+    "fence confirm {node}` and then `hbctl group move {group} NODE`",
     "power-loss-dependent": "if {node} loses power, {group} stays down until the groups that it depends on run again",
     "power-loss-confirm": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. For "
     "automatic failover, add a fence device or a watchdog",

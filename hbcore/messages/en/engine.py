@@ -631,6 +631,7 @@ MESSAGES: dict[str, str] = {
     "start-failed-on-node": "{group} failed to start on {node}: see `hbctl status`",
     "not-stopped-yet": "{group} has not stopped yet",
     "not-started-yet": "{group} has not started on any reachable node yet",
+    "not-started-because": "{group} has not started: {reason}",
     "stop-failed-on-node": "{group} failed to stop on {node}: see `hbctl status`",
     "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: `hbctl "
     "fence confirm {node}`",

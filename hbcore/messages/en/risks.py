@@ -22,13 +22,13 @@ MESSAGES: dict[str, str] = {
     "risk-title-ping-unreachable": "ping node unreachable",
     "risk-title-fencing-disabled": "fencing disabled",
     "risk-title-fencing-stopped": "no fence device running",
-    "risk-title-manual-failover": "manual failover",
+    "risk-title-manual-failover": "failover needs an operator",
     "risk-explanation-unfenced-node": "no fence device covers {nodes}, so a failure there cannot be resolved by "
     "fencing",
     "risk-explanation-manual-failover": "if its node is lost, the group stays down until an operator intervenes",
     # A risk whose explanation includes the fix has no entry here.
     "risk-fix-no-fencing": "add a fence device for each node with `hbctl fence add`, or remove `unfenced_disk: accept` "
-    "from hbcore.yaml. Make a group without an address exclusive",
+    "from hbcore.yaml. If a group has no address, it must also be exclusive",
     "risk-fix-partition": "add a third node or a witness with `hbctl node add`. A second link (`hbctl link add`) "
     "makes a partition less likely",
     "risk-fix-hung-node": "add a fence device for each node with `hbctl fence add`, or remove `unfenced_disk: accept` "
@@ -51,6 +51,9 @@ MESSAGES: dict[str, str] = {
     "risk-add-stonith": "add a fence device with `{command}`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "
     "any `failover: manual` from hbcore.yaml. If the risk stale-data is listed, fix that first",
+    "risk-fix-awaits-proof": "add a fence device for each node with `hbctl fence add`",
+    "risk-fix-has-home": "remove `failover: manual` from hbcore.yaml, or accept this risk if you want to decide on "
+    "each failover",
     # What a risk endangers
     "risk-stake-data": "the data of {groups}",
     "risk-stake-address": "the addresses of {groups}",

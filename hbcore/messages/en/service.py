@@ -88,6 +88,8 @@ MESSAGES: dict[str, str] = {
     "start-all-step-groups": "Start any groups that `hbctl cluster stop --all` has stopped",
     "start-all-step-absent": "Warning: {node} cannot be started. A majority of the nodes fences it before starting an "
     "exclusive group. {error}",
+    "start-all-step-absent-peer": "Warning: {node} cannot be started. Exclusive groups wait until it joins or is known "
+    "to be off. {error}",
     "start-all-node": "Starting hbcored on {node}",
     "start-all-joining": "Waiting for the nodes to join",
     "start-all-starting": "Starting {groups}",
@@ -95,6 +97,7 @@ MESSAGES: dict[str, str] = {
     "start-all-not-running": "Not running: {groups}. Run `hbctl status` to see why.",
     "start-all-incomplete": "The groups were not started: {error} Then run `hbctl cluster start --all` again.",
     "start-all-failed": "Could not start {nodes}: {error}",
+    "start-all-failed-too": "{error} {others}",
     "service-via-socket": "The daemon behind {path} cannot be started or stopped through its own socket. Use --host.",
     "nodes-not-configured": "{node} is not a node of a cluster. Run the command on a node, or name one with --host.",
     "nodes-wrong-host": "{host} leads to the host {node}, which is not the expected node of the cluster {cluster}.",

@@ -69,6 +69,22 @@ def test_start_without_a_node_needs_consent_if_that_can_be_fenced(fenceable: lis
     assert ([hazard.name] if hazard else []) == fenceable
 
 
+@pytest.mark.parametrize(("count", "warning"), [(2, "start-all-step-absent-peer"), (3, "start-all-step-absent")])
+def test_start_without_a_node_announces_fencing_only_to_a_majority(count: int, warning: str) -> None:
+    node = NodeDescription(node="node1", cluster="", nodes=["node1", "node2", "node3"][:count], is_running=False)
+    channel = mock.Mock(preview=lambda request: PREVIEW)
+    nodes = ClusterNodes("node1", {"node1": channel}, {"node1": node}, {"node2": ControlError("timeout", "no answer")})
+    assert whole_cluster.plan_start(nodes, StartDaemon()).preview.steps[-1].code == warning
+
+
+def test_start_that_fails_on_every_node_gives_the_error_of_each() -> None:
+    node = NodeDescription(node="node1", cluster="", nodes=["node1", "node2"], is_running=False)
+    channel = mock.Mock(preview=mock.Mock(side_effect=ControlError("no-systemd", "No systemd.")))
+    nodes = ClusterNodes("node1", {"node1": channel}, {"node1": node}, {"node2": ControlError("timeout", "No answer.")})
+    with pytest.raises(ControlError, match=r"^Could not start node2: No answer\. Could not start node1: No systemd\.$"):
+        whole_cluster.plan_start(nodes, StartDaemon())
+
+
 def test_change_that_becomes_dangerous_after_its_preview_is_refused(tmp_path: Path) -> None:
     hazard = Hazard(message=make_message("hazard-fence", node="node2"), name="node2")
     plan = dispatch.ChangePlan(PREVIEW, lambda on_progress: ApplyResult(changed=True)).add_hazard(hazard)

@@ -221,6 +221,22 @@ def test_preview_has_the_downtime_of_the_last_comparable_outage() -> None:
     assert failed_over.outage_ms == pytest.approx((1.3 + DEADTIME_S) * 1000)
 
 
+@pytest.mark.parametrize(
+    "ending",
+    [
+        [event(300.0, "node1", "asked-fence", "node2", about="node2"), event(300.2, "node1", "group-started")],
+        [event(300.0, "node2", "daemon-started", "node2", version="1"), event(301.0, "node2", "group-started")],
+    ],
+    ids=["confirmed off", "rebooted"],
+)
+def test_wait_for_an_operator_or_a_boot_predicts_no_failover(ending: list[ClusterEvent]) -> None:
+    events = [STARTED, *NODE_LOSS, event(200.0, "node1", "peer-lost", "node2", seconds=DEADTIME_S), *ending]
+    assert [outage.cause for outage in find_outages(events, RUNNING)] == ["node-lost", "node-lost"]
+    move = PlannedEffect(kind="move", subject=WEB, node="node2", to="node1")
+    (failed_over,) = add_measured_downtime([move], events, RUNNING, is_node_loss=True)
+    assert failed_over.outage_ms == pytest.approx((1.3 + DEADTIME_S) * 1000)
+
+
 def operation(at: float, node: str, task: str, resource: str, seconds: int = 0, last: str = "apache2") -> ClusterEvent:
     args = {"resource": resource, "task": task, "node": node, "seconds": seconds, "group": WEB, "last": last}
     return event(at, node, "pcmk-done", resource, **args)

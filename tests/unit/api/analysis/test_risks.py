@@ -47,6 +47,18 @@ def with_one_group(*, exclusive: bool) -> ClusterStatus:
 
 
 @pytest.mark.parametrize(
+    ("home", "is_fenced", "fix"),
+    [(None, False, "awaits-proof"), (NODE1, True, "has-home"), (NODE1, False, "manual-failover")],
+)
+def test_fix_for_a_group_that_needs_an_operator_names_its_cause(home: str | None, is_fenced: bool, fix: str) -> None:
+    status = with_one_group(exclusive=True)
+    devices = [FenceDeviceStatus(node=node.name, agent="fence_apc") for node in status.nodes if is_fenced]
+    status = replace(status, fence_devices=devices, groups=[replace(status.groups[0], takeover="manual", home=home)])
+    (risk,) = (risk for risk in list_risks(status) if risk.name == "manual-failover")
+    assert risk.fix == format_message(f"risk-fix-{fix}")
+
+
+@pytest.mark.parametrize(
     ("gap", "exclusive", "stake"),
     [
         ("H5", True, "data"),
