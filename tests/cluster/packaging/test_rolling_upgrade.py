@@ -17,6 +17,8 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from hbcore import __version__
+from hbcore.engine.policy.fence_causes import FenceCause
+from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -24,6 +26,7 @@ from tests.support.cluster.queries import (
     assert_no_event,
     assert_no_split_brain,
     assert_nothing_lost,
+    event_codes,
     last_event_id,
     placement_reasons,
     reset_cluster,
@@ -127,6 +130,24 @@ def test_upgrade_and_downgrade_lose_no_requests(releases: Releases) -> None:
                     replace_pulse(c, node)
                     assert c.status(node)["version"] == (BASELINE_VERSION if former else __version__)
         assert_nothing_lost(c.report(started_at))
+
+
+@pytest.mark.parametrize("fencing", [True, False], ids=["fenced", "unfenced"])
+@pytest.mark.parametrize("order", [("node2", "node1"), ("node1", "node2")], ids=["standby first", "owner first"])
+def test_upgrade_of_a_pair_neither_restarts_the_database_nor_fences(order: tuple[str, str], fencing: bool) -> None:
+    yaml = "profile: vm\ntiming: {fence_delay: 2}\n"
+    with installed(order) as releases, DatabaseCluster(PAIR, fencing=fencing, yaml=yaml, hbcored=releases.command) as c:
+        c.start()
+        until(lambda: c.sole_writer() == "node1", 60)
+        for node in order:
+            releases.install(node, former=False)
+            c.kill(node, "pulse", "USR2")
+            wait_event(c, node, "daemon-reloaded", timeout=20)
+            time.sleep(15)  # the grace period, and a turn of each node
+            assert c.status(node)["version"] == __version__
+        assert len(set(c.ledger.records())) == 1 and c.sole_writer() == "node1"
+        codes = {code for node in order for code in event_codes(c, node)}
+        assert not codes & {"peer-lost", "group-stopping", *FenceCause}
 
 
 def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releases: Releases) -> None:

@@ -60,14 +60,16 @@ class DatabaseCluster(Cluster):
     With `fencing`, every server has a fence device that power-cycles it. `yaml` is appended to hbcore.yaml.
     """
 
-    def __init__(self, topology: Topology, *, fencing: bool = True, yaml: str = "") -> None:
+    def __init__(
+        self, topology: Topology, *, fencing: bool = True, yaml: str = "", hbcored: tuple[str, ...] = HBCORED
+    ) -> None:
         self.servers = topology.servers
         self.nodes = tuple(sorted(topology.servers + topology.witnesses))
         self.fencing = fencing
         devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in self.servers)
         self._yaml = f"schema: 1\nwitness: [{', '.join(topology.witnesses)}]\n{yaml}"
         self._yaml += f"fencing:\n{devices}" if fencing else ""
-        command = ("sh", "-c", BOOT_SCRIPT, "boot", *HBCORED)
+        command = ("sh", "-c", BOOT_SCRIPT, "boot", *hbcored)
         super().__init__(command, nodes=self.nodes, interfaces=INTERFACES, state_mb=STATE_MB)
 
     def __enter__(self) -> Self:
