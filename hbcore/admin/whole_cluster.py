@@ -119,6 +119,8 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     details = {"nodes": list(previews), "absent": absent}
     draft = DraftResult(command=f"{request.format_command()} --all", steps=steps, details=details)
     plan = ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
+    if is_pair and not statuses:  # a cold start, as after a blackout
+        return plan
     return plan.add_hazard(_find_start_hazard(nodes, absent, statuses))
 
 

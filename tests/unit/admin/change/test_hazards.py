@@ -60,13 +60,15 @@ def test_new_fence_device_needs_consent_only_for_an_absent_node() -> None:
     assert find_code(build_config(), fenced, absent="") == find_code(fenced, fenced) == ""
 
 
+@pytest.mark.parametrize("count", [2, 3])
 @pytest.mark.parametrize("fenceable", [[], ["node2"]])
-def test_start_without_a_node_needs_consent_if_that_can_be_fenced(fenceable: list[str]) -> None:
-    node = NodeDescription(node="node1", cluster="", nodes=["node1", "node2"], fenceable=fenceable, is_running=False)
+def test_cold_start_without_a_node_needs_consent_if_a_majority_can_fence_it(fenceable: list[str], count: int) -> None:
+    names = ["node1", "node2", "node3"][:count]
+    node = NodeDescription(node="node1", cluster="", nodes=names, fenceable=fenceable, is_running=False)
     channel = mock.Mock(preview=lambda request: PREVIEW)
     nodes = ClusterNodes("node1", {"node1": channel}, {"node1": node}, {"node2": ControlError("timeout", "no answer")})
     hazard = whole_cluster.plan_start(nodes, StartDaemon()).preview.hazard
-    assert ([hazard.name] if hazard else []) == fenceable
+    assert ([hazard.name] if hazard else []) == (fenceable if count > 2 else [])
 
 
 @pytest.mark.parametrize(("count", "warning"), [(2, "start-all-step-absent-peer"), (3, "start-all-step-absent")])
