@@ -33,6 +33,7 @@ def run_check(directory: Path, host_setup: str = "") -> list[str]:
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
     lines = [line for line in result.stdout.splitlines() if ": error: " in line or ": warning: " in line]
     assert result.returncode == any(": warning: " not in line for line in lines), result
+    lines = [line for line in lines if "if node1 loses power" not in line]  # about fencing, not about the resources
     return [line.removeprefix("haresources:1: ").removeprefix("error: ") for line in lines]
 
 
