@@ -108,7 +108,8 @@ def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_
         return ""
     if report := peer.group_report(group.wire_id):
         # A node that resumes after a stall reports the same, until it has read what arrived meanwhile.
-        receives_nothing = peer.is_persistently_one_way(now_ns) and report.connectivity is Connectivity.FAILED
+        is_one_way = peer.state(now_ns) is PeerState.ONE_WAY and peer.heard_for_ns(now_ns) >= peer.grace_ns
+        receives_nothing = is_one_way and report.connectivity is Connectivity.FAILED
         if receives_nothing or (report.is_blocked and peer.has_matched_overrides):
             return ""
     probes = [other.address_probe for other in state.groups.values()]
