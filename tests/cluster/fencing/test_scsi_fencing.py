@@ -130,7 +130,7 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
             until(lambda: "peer-lost" in machines.event_codes("two"), 30)
             output = machines.run("two", f"{HBCTL} node fence one --yes; echo exit $?")
             assert output.endswith("exit 0\n"), output
-        machines.wait_served("two", 60)
+        machines.wait_served("two", 90)  # a hung owner is fenced after 35 s, or in the next turn if `status` is slow
         print(f"{name}: served by two after {time.monotonic() - started_at:.1f} s")
         until(lambda: machines.run("two", WRITE).strip() == "2", 30)
         assert machines.has_exited("one")

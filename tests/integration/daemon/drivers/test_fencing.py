@@ -164,7 +164,7 @@ async def test_second_query_has_only_the_rest_of_the_timeout(bin: Path) -> None:
     assert "off" not in read_actions(bin)
 
 
-@pytest.mark.skipif(not Path("/usr/share/fence/fencing.py").exists(), reason="needs fence-agents")
+@pytest.mark.needs("fence_ipmilan")
 @pytest.mark.parametrize(("options", "code"), [({}, 0), ({"disable_timeout": "false"}, 1)])
 async def test_stock_agent_has_no_time_limit_of_its_own(bin: Path, options: dict[str, str], code: int) -> None:
     ipmitool = bin / "ipmitool"
