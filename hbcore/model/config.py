@@ -890,6 +890,10 @@ class ClusterConfig(Struct, frozen=True):
         """True if at least one of the node's fence devices powers it off or resets it."""
         return any(device.node == node and not device.is_storage_fence for device in self.fencing)
 
+    def list_fence_devices(self, node: str) -> list[FenceDevice]:
+        """Return the node's devices without their locations, so that those of two versions can be compared."""
+        return [replace(device, location=SourceLocation("")) for device in self.fencing if device.node == node]
+
     def has_power_fencing(self, node: str) -> bool:
         """True if a successful fence of the node means that it was powered off or reset."""
         devices = [device for device in self.fencing if device.node == node]

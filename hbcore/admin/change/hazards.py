@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from msgspec.structs import replace
-
 from hbcore.admin.change.changeset import Changeset, find_daemon, is_host_config
 from hbcore.api.errors import make_message
 from hbcore.api.schema.changes import Hazard
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import parse_draft
-from hbcore.model.config import ClusterConfig, FenceDevice, GroupDef, SourceLocation, StaleData
+from hbcore.model.config import ClusterConfig, GroupDef, StaleData
 
 
 def find_hazard(draft: Changeset) -> Hazard | None:
@@ -47,7 +45,7 @@ def find_immediate_hazard(
             message = make_message("hazard-takeover", group=group.display_name, nodes=", ".join(absent))
             return Hazard(message=message, name=group.display_name)
     for node in absent:
-        has_new_device = any(device not in _list_devices(before, node) for device in _list_devices(after, node))
+        has_new_device = any(device not in before.list_fence_devices(node) for device in after.list_fence_devices(node))
         if has_new_device or (node in after.fenceable_nodes and before.trusts_arp and not after.trusts_arp):
             return Hazard(message=make_message("hazard-fence", node=node), name=node)
     return None
@@ -66,7 +64,3 @@ def _is_less_protected(before: ClusterConfig, after: ClusterConfig, old: GroupDe
         or (before.trusts_arp and not after.trusts_arp)
         or not set(before.fenceable_nodes) <= set(after.fenceable_nodes)  # a watchdog or a timeout may then suffice
     )
-
-
-def _list_devices(config: ClusterConfig, node: str) -> list[FenceDevice]:
-    return [replace(device, location=SourceLocation("")) for device in config.fencing if device.node == node]

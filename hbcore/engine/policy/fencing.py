@@ -17,8 +17,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
@@ -27,7 +25,7 @@ from hbcore.engine.policy import fence_turns
 from hbcore.engine.policy.fence_causes import FenceCause, find_causes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
+from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent, PermitFence
 from hbcore.model.events import FenceFinished
 from hbcore.model.override import FencingOverride, IgnoreArpOverride, NoSbdOverride, OffOverride, OffProof, Tombstone
@@ -70,7 +68,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
 def on_config_loaded(state: EngineState, previous: ClusterConfig, now_ns: int) -> None:
     """Discard the results of a peer's previous fence devices that do not apply to its new ones."""
     for name, peer in state.peers.items():
-        if _list_devices(previous, name) != _list_devices(state.config, name):
+        if previous.list_fence_devices(name) != state.config.list_fence_devices(name):
             peer.fence_attempt.retry_ns = 0
         override = state.overrides.get(OffOverride, name)
         has_lost_storage_fencing = name in previous.storage_fenced_nodes - state.config.storage_fenced_nodes
@@ -78,10 +76,6 @@ def on_config_loaded(state: EngineState, previous: ClusterConfig, now_ns: int) -
             state.withdraw_override(OffOverride, name, now_ns)  # the lockout would now pass for a loss of power
         if state.config.fences_all_groups != previous.fences_all_groups:
             peer.fence_attempt.held_since_ns = now_ns  # the peer does not know yet which groups this node counts
-
-
-def _list_devices(config: ClusterConfig, node: str) -> list[FenceDevice]:
-    return [replace(device, location=SourceLocation("")) for device in config.fencing if device.node == node]
 
 
 def _get_fencer(state: EngineState, target: str) -> str:
