@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element
 from hbcore.api.errors import make_message
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
-from hbcore.pacemaker import planner, tools
+from hbcore.pacemaker import patches, planner, tools
 from hbcore.pacemaker.cib import constraints
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX
 from hbcore.pacemaker.status import Observation
@@ -70,7 +70,7 @@ async def _apply_scores(scores: Mapping[str, int | None], now: Observation) -> s
                 break
             scores = {name: score for name, score in scores.items() if name not in moved}
             continue
-        refusal = await planner.apply_patch(patch)
+        refusal = await patches.apply_patch(patch)
         if refusal is None:
             return set(scores)
         if refusal.code != "state-changed":

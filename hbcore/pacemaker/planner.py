@@ -2,8 +2,8 @@
 
 An action maps to a Pacemaker command or an edit of the CIB. To plan it, either is applied to a temporary copy of the
 CIB and Pacemaker's scheduler predicts the result, so planning never affects the cluster. The change is executed as a
-patch that contains only the planned difference. Pacemaker rejects it with exit code 103 if the configuration has
-changed in the meantime.
+patch that contains only the planned difference. Pacemaker rejects it if the configuration has changed in the
+meantime.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
 from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id, get_worst_state
+from hbcore.pacemaker.patches import apply_patch, changes_configuration, make_patch
 from hbcore.pacemaker.postconditions import has_failures, select_resources
 from hbcore.pacemaker.quorum import forecast_quorum, is_isolated
 from hbcore.pacemaker.redundancy import can_fence
@@ -310,7 +311,7 @@ async def _list_overruled(moves: Mapping[str, Action], command: CrmCommand, now:
         _, after = await copy_cib(folder, command.edit)
         result, actions = await run_scheduler("--xml-file", str(after))
     if actions is None or result.exit_code:
-        raise ControlError.from_message(describe_refusal(result))
+        raise ControlError.from_message(tools.describe_refusal(result))
     effects = actions_to_effects(actions, map_resources_to_groups(now.status))
     departures = {
         (item.subject, item.node) for item in effects if item.kind in ("move", "stop") and item.to != item.node
@@ -391,7 +392,7 @@ async def _simulate_command(
             cib = now.snapshot.cib
             if action.verb == "group-promote" and roles.format_role(cib, roles.PROMOTED) != "Promoted":
                 raise ControlError("pcmk-old-schema", schema=cib.get("validate-with"))
-            raise ControlError.from_message(describe_refusal(result))
+            raise ControlError.from_message(tools.describe_refusal(result))
         if "--force" in command.argv and after.read_text().count(BAN_ID_PREFIX) > before.read_text().count(
             BAN_ID_PREFIX
         ):
@@ -406,7 +407,7 @@ async def _simulate_command(
         if (changed := tools.parse_xml(after.read_text())) is None:
             raise ControlError("pcmk-unreadable")
     if not command.preview_only:
-        return actions, patch if _changes_configuration(patch) else "", changed
+        return actions, patch if changes_configuration(patch) else "", changed
     for item in actions:
         if item.get("action") == "stop":
             item.set("action", "restart")
@@ -422,7 +423,7 @@ async def copy_cib(folder: Path, edit: Callable[[Element], None] | None) -> tupl
     """
     result = await tools.run("cibadmin", "--query")
     if result.exit_code or (cib := tools.parse_xml(result.stdout)) is None:
-        raise ControlError.from_message(describe_refusal(result))
+        raise ControlError.from_message(tools.describe_refusal(result))
     before, after = folder / "before.xml", folder / "after.xml"
     before.write_text(ElementTree.tostring(cib, encoding="unicode"))
     if edit is not None:
@@ -581,12 +582,6 @@ def _is_at_destination(action: Action, group: GroupStatus) -> bool:
     return action.verb == "group-move" and action.node in group.nodes
 
 
-def _changes_configuration(patch: str) -> bool:
-    """True if a patch does more than increase the configuration's version."""
-    diff = tools.parse_xml(patch) if patch else None
-    return diff is not None and diff.find("change") is not None
-
-
 async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> tuple[list[Element], str]:
     """Return the actions that Pacemaker would take after a configuration change, and the CIB patch for the change.
 
@@ -612,14 +607,6 @@ async def _skip_simulation() -> tuple[None, None]:
     return None, None
 
 
-async def make_patch(before: Path, after: Path) -> str:
-    """Return the XML patch that turns the CIB file `before` into `after`, or "" if they are equal.
-
-    The patch applies only while the configuration is still at the version of `before`; see `guard_patch`.
-    """
-    return guard_patch((await tools.run("crm_diff", "--original", str(before), "--new", str(after))).stdout)
-
-
 async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] | None]:
     """Run Pacemaker's scheduler through crm_simulate(8).
 
@@ -634,14 +621,6 @@ async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] 
     return result, None if root is None else root.findall("actions/*")
 
 
-async def try_patch(patch: str, cib_copy: Path) -> bool:
-    """Test a CIB patch by applying it to the file `cib_copy`, and return True if Pacemaker accepts it."""
-    return (
-        not patch
-        or not (await tools.run("cibadmin", "--patch", "--xml-pipe", cib=cib_copy, stdin_text=patch)).exit_code
-    )
-
-
 async def execute_plan(planned: CrmCommandPlan) -> Message | None:
     """Apply the plan's patch or run its command. Return None on success, or the reason for the failure.
 
@@ -652,19 +631,7 @@ async def execute_plan(planned: CrmCommandPlan) -> Message | None:
         return refusal
     argv = planned.command.live_argv
     result = await tools.run(*argv) if argv else None
-    return describe_refusal(result) if result is not None and result.exit_code else None
-
-
-async def apply_patch(patch: str) -> Message | None:
-    """Apply a patch to the live CIB.
-
-    Returns:
-        None on success, "state-changed" if the configuration has changed since the patch was made, or another refusal.
-    """
-    result = await tools.run("cibadmin", "--patch", "--xml-pipe", stdin_text=patch) if patch else None
-    if result is None or not result.exit_code:
-        return None
-    return make_message("state-changed") if result.exit_code == tools.EXIT_CIB_CHANGED else describe_refusal(result)
+    return tools.describe_refusal(result) if result is not None and result.exit_code else None
 
 
 async def patch_cib(modify: Callable[[Element], None]) -> None:
@@ -672,7 +639,7 @@ async def patch_cib(modify: Callable[[Element], None]) -> None:
     for _ in range(MAX_PATCH_ATTEMPTS):
         with tools.private_temp_dir() as temp_dir:
             patch = await make_patch(*await copy_cib(temp_dir, modify))
-        refusal = await apply_patch(patch) if _changes_configuration(patch) else None
+        refusal = await apply_patch(patch) if changes_configuration(patch) else None
         if refusal is None:
             return
         if refusal.code != "state-changed":
@@ -696,27 +663,6 @@ def spawn_command(command: CrmCommand) -> subprocess.Popen[bytes]:
     )
 
 
-def guard_patch(patch: str) -> str:
-    """Adjust a crm_diff patch so that concurrent status updates do not invalidate it, but configuration changes do.
-
-    This removes the patch's check of `num_updates`, which every status update increments, and its changes of the
-    status section. An empty or malformed patch gives "".
-    """
-    diff = tools.parse_xml(patch) if patch.strip() else None
-    if diff is None:
-        return ""
-    for version in diff.iterfind("version/*"):
-        version.attrib.pop("num_updates", None)
-    for change in diff.findall("change"):
-        if (path := change.get("path", "")) == "/cib" or path.startswith("/cib/status"):
-            diff.remove(change)
-    return ElementTree.tostring(diff, encoding="unicode")
-
-
-def describe_refusal(result: tools.ToolResult) -> Message:
-    return make_message("pcmk-refused", reason=result.error_text)
-
-
 def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
     """Return the entry of a plan that shows which Pacemaker command will be run for the action."""
     lines = [" ".join(argv) for argv in ([] if command.preview_only else command.argv, command.live_argv) if argv]
@@ -736,7 +682,7 @@ async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
         return replace(plan, refusal=make_message("pcmk-node-unavailable", node=", ".join(absent)))
     result, actions = await _simulate_node_failure(*lost, has_quorum=quorum.is_kept)
     if actions is None or result.exit_code:
-        return replace(plan, refusal=describe_refusal(result))
+        return replace(plan, refusal=tools.describe_refusal(result))
     interrupted = [group for group in status.groups if _is_interrupted(group, lost)]
     needs_fencing = now.snapshot.get_fencing_enabled() != "false" and quorum.is_kept
     for node in lost if needs_fencing else ():

@@ -16,7 +16,8 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema.base import Message
 from hbcore.host.process.run import run_process
 from hbcore.redact import redact_secrets
 
@@ -44,6 +45,10 @@ class ToolResult(Struct, frozen=True):
         lines = errors or (self.stderr or self.stdout).splitlines()
         text = redact_secrets(" ".join(line.strip() for line in lines if line.strip()))
         return text.removeprefix("error: ").removeprefix("crm_mon: ")[:500] or f"exit code {self.exit_code}"
+
+
+def describe_refusal(result: ToolResult) -> Message:
+    return make_message("pcmk-refused", reason=result.error_text)
 
 
 @contextmanager

@@ -45,7 +45,7 @@ from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, Problem, Resource
 from hbcore.model.undo import list_changes
-from hbcore.pacemaker import fence_agents, hazards, planner, snapshot, tools, undo
+from hbcore.pacemaker import fence_agents, hazards, patches, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import attributes, groups, meta, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
@@ -201,7 +201,7 @@ async def _commit_change(edit: CibEdit, digest: str) -> str:
         change = await _build_change(edit)
         if change.digest != digest:
             break
-        refusal = await planner.apply_patch(change.patch)
+        refusal = await patches.apply_patch(change.patch)
         if refusal is None:
             return change.group
         if refusal.code != "state-changed":
@@ -240,7 +240,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
         else:
             interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
         new_state = replace(state, cib=after, mon=await _predict_options(state, after, new_path))
-        is_rejected = not await planner.try_patch(patch, old_path)
+        is_rejected = await patches.apply_patch(patch, old_path) is not None
 
     findings = [*draft.notes, *_check_changed_resources(before, after, group)]
     added_problems = [item for item in new_problems if item not in old_problems]
@@ -517,7 +517,7 @@ async def _simulate_restart(
     result = await tools.run("crm_simulate", "--xml-file", str(held_path), "--simulate", "--save-output", str(path))
     stopped = None if result.exit_code else tools.parse_xml(path.read_text())
     if stopped is None:
-        raise ControlError.from_message(planner.describe_refusal(result))
+        raise ControlError.from_message(tools.describe_refusal(result))
     changed = Element(after.tag, after.attrib)
     changed.extend([*after.findall("configuration"), *stopped.findall("status")])
     path.write_text(ElementTree.tostring(changed, encoding="unicode"))

@@ -16,7 +16,7 @@ from hbcore.admin.migration import storage
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import MigrationPlan
 from hbcore.host.procfs import read_text
-from hbcore.pacemaker import history, planner, snapshot, tools
+from hbcore.pacemaker import history, patches, planner, snapshot, tools
 from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope, read_property
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -91,7 +91,7 @@ def set_properties(current: Element, properties: Mapping[str, str]) -> None:
         before, after = directory / "before.xml", directory / "after.xml"
         before.write_text(render(current, {}), "utf-8")
         after.write_text(render(current, properties), "utf-8")
-        refusal = asyncio.run(planner.apply_patch(asyncio.run(planner.make_patch(before, after))))
+        refusal = asyncio.run(patches.apply_patch(asyncio.run(patches.make_patch(before, after))))
     if refusal is not None:
         raise ControlError.from_message(refusal)
 
@@ -190,10 +190,10 @@ def _check_actions(actions: Sequence[Element], plan: MigrationPlan, absent: Coll
 def _list_actions(*options: str) -> list[Element]:
     result, actions = asyncio.run(planner.run_scheduler(*options))
     if result.exit_code or actions is None:
-        raise ControlError.from_message(planner.describe_refusal(result))
+        raise ControlError.from_message(tools.describe_refusal(result))
     return actions
 
 
 def _run(*argv: str) -> None:
     if (result := asyncio.run(tools.run(*argv))).exit_code:
-        raise ControlError.from_message(planner.describe_refusal(result))
+        raise ControlError.from_message(tools.describe_refusal(result))
