@@ -19,8 +19,6 @@ QUICK = $(filter-out $(LONG), $(sort $(UNSIMULATED))) tests/sim/test_stories.py
 PARALLEL := --dist loadfile --no-loadscope-reorder
 REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
 ARGS ?=
-# Only a complete run is recorded in docs/internals/verification.
-RUN_OR_RECORD = $(if $(ARGS),tests.tools.$@ $(ARGS),tests.tools.record $@)
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9 -]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
@@ -41,7 +39,7 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 	@scripts/setup test-system
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 
-test-all: ## every test; resumes an unfinished run (ARGS=--fresh, --across-commits or "--stop-after MINUTES")
+test-all: ## every test; resumes an unfinished run (ARGS=--fresh or "--stop-after MINUTES")
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 
@@ -95,9 +93,9 @@ chaos: ## inject random faults into two real clusters and check a shared write l
 
 differential: ## compare the engine with Pacemaker's scheduler in 2,000 generated cases (10 min; ARGS="SEED --shrink")
 	@scripts/setup test-system
-	@$(BIN)/python -m $(RUN_OR_RECORD)
+	@$(BIN)/python -m tests.tools.$@ $(ARGS)
 
-bench: ## compare with keepalived and Pacemaker, and regenerate docs/internals/measurements.md (root, on an idle machine; 14 min; resumes)
+bench: ## compare with keepalived and Pacemaker; writes a page to build/measurements (root, on an idle machine; 14 min; resumes)
 	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
@@ -129,7 +127,7 @@ publish: check-tag ## create the GitHub release of TAG with the files of `make d
 
 installed: ## test each way to install, and Debian's own services under faults, on clean systems (root; ARGS=--help lists the parts)
 	@scripts/setup clean-systems
-	@$(BIN)/python -m $(RUN_OR_RECORD)
+	@$(BIN)/python -m tests.tools.$@ $(ARGS)
 
 lint: ## ruff, mypy --strict and the import contracts
 	@scripts/setup test

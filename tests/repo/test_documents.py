@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.paths import ROOT
-from tests.tools import resume
 
 SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
 DESIGN_DOCUMENTS = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
@@ -38,7 +37,7 @@ def citations(pattern: str, paths: list[Path]) -> list[tuple[Path, str]]:
 
 
 def test_documents_and_their_sections_exist() -> None:
-    names = {path.name for path in project_files()}
+    names = {path.name for path in (*project_files(), *ROOT.glob("tests/data/*.md"))}
     missing = []
     for path in project_files():
         lines = [line for line in path.read_text().splitlines() if ".md" in line]  # the pattern is slow
@@ -107,7 +106,6 @@ def test_cited_paths_exist() -> None:
     paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", project_files())
     decisions = {f"docs/decisions/{path.name[:4]}" for path in ROOT.glob("docs/decisions/*.md")}  # cited by number
     known = decisions | {"hbtui/hbtui.conf"}  # in the user's configuration directory
-    known.add(resume.PROGRESS)  # exists only during a run of all tests
     assert [(path, cited) for path, cited in paths if cited not in known and not (ROOT / cited).exists()] == []
 
 

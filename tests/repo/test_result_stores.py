@@ -1,42 +1,53 @@
 """The results of soak tests, benchmarks and the model check.
 
-Outdated or partial results must not count, and a generated page must follow from the figures.
+Partial results must not count, and a page must follow from the figures.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 
 from tests.sim.model import report as model
 from tests.sim.model.runs import source_digest as model_digest
+from tests.support.paths import ROOT
 from tests.tools.bench import page
 from tests.tools.bench.results import BenchResults, Measurement
-from tests.tools.bench.results import source_digest as bench_digest
-from tests.tools.bench.setups import HBTUI
+from tests.tools.bench.setups import HBTUI, SETUPS
 from tests.tools.soak import result_store
-from tests.tools.soak.result_store import source_digest as soak_digest
+
+README_ROWS = {
+    "README.md": (
+        "Virtual IP failover",
+        "Database failover with fencing",
+        "Idle CPU, share of one core",
+        "Idle memory",
+    ),
+    "README.zh.md": ("虚拟 IP 故障切换", "数据库故障切换（有隔离）", "空闲时的 CPU 占用（单核）", "空闲时的内存占用"),
+}
+README_METRICS = (page.ADDRESS_FAILOVER, page.DATABASE_FAILOVER, page.CPU, page.MEMORY)
 
 
 def test_soak_passes_only_with_enough_current_runs_within_the_limits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(result_store, "RESULTS_FILE", tmp_path / "build/soak.jsonl")
-    result_store.append_record("kill", {"ok": True, "cleanup_ms": 100, "code": "of an older source"})
+    monkeypatch.setattr(result_store, "get_results_directory", lambda: tmp_path)
     assert not result_store.print_summary({"kill": 1})
     result_store.append_record("kill", {"ok": True, "cleanup_ms": 100})
     assert result_store.print_summary({"kill": 1})
+    assert not result_store.print_summary({"kill": 2})
     result_store.append_record("kill", {"ok": True, "cleanup_ms": 9000})
     assert not result_store.print_summary({"kill": 1})
 
 
 def make_bench_results(samples_by_setup: dict[str, dict[str, list[float]]]) -> BenchResults:
     measurements = [
-        Measurement(setup, "all", "2026-01-02T03:04:05Z", "abc1234", 0.2, 1.0, samples, [] if samples else ["it broke"])
+        Measurement(setup, "all", "2026-01-02T03:04:05Z", 0.2, 1.0, samples, [] if samples else ["it broke"])
         for setup, samples in samples_by_setup.items()
     ]
-    return BenchResults("source", "machine", "versions", measurements)
+    return BenchResults("machine", "versions", measurements)
 
 
 def test_bench_losses_are_the_figures_in_which_another_product_is_better() -> None:
@@ -71,23 +82,29 @@ def test_bench_page_reports_a_failed_measurement() -> None:
     assert "it broke" in page.render_page(make_bench_results({"hbtui": {"memory": [60]}, "Pacemaker": {}}))
 
 
-@pytest.mark.parametrize("readme", page.README_TABLES, ids=lambda path: path.name)
-def test_bench_rewrites_exactly_its_rows_of_the_readme(readme: Path) -> None:
-    words, rows = page.README_TABLES[readme]
-    results = make_bench_results({"hbtui": {metric.key: [4321] for metric in rows.values()}})
-    old = readme.read_text()
-    lines = zip(old.splitlines(), page.update_readme(old, results, words, rows).splitlines(), strict=True)
-    changed = [after.split(" | ") for before, after in lines if before != after]
-    assert len(changed) == len(rows) and all(len(cells) == 4 and "4321" in cells[1] for cells in changed)
+def read_cells(path: Path) -> dict[tuple[str, str], str]:
+    """Return the cells of a page's tables, by the first cell of their row and the title of their column."""
+    cells = {}
+    for table in re.findall(r"(?:^\|.*\n)+", path.read_text(), re.MULTILINE):
+        titles, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
+        cells |= {(row[0], title): cell for row in rows for title, cell in zip(titles, row, strict=False)}
+    return cells
 
 
-def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(model, "PAGE", tmp_path / "model.md")
-    monkeypatch.setattr(model, "RAW_RESULTS", tmp_path / "build")
-    assert model.write([], planned=1) == tmp_path / "build/model.md"
-    assert not model.PAGE.exists()
+@pytest.mark.parametrize("readme", README_ROWS)
+def test_readme_repeats_the_figures_of_the_measurements(readme: str) -> None:
+    measured, repeated = read_cells(ROOT / "docs/internals" / page.PAGE), read_cells(ROOT / readme)
+    for label, metric in zip(README_ROWS[readme], README_METRICS, strict=True):
+        cells = [cell for (row, _), cell in repeated.items() if row == label][1:]
+        figures = [measured[setup.name, metric.title].partition(" (")[0] for setup in SETUPS if not setup.tuning]
+        assert [cell if cell[0].isdigit() else "–" for cell in cells] == figures
 
 
-def test_source_digests_find_all_their_files() -> None:
+def test_report_of_a_partial_model_check_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(model, "REPORT", tmp_path / "build/model.txt")
+    assert model.write([], planned=1).read_text().startswith("0 of 1 ")
+
+
+def test_source_digest_of_the_model_check_finds_all_its_files() -> None:
     """`digest_sources` raises if a pattern has no match; otherwise results would survive changes to a moved file."""
-    assert len({model_digest(), soak_digest("sim"), soak_digest("failover"), bench_digest()}) == 4
+    assert model_digest()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -13,6 +12,7 @@ import pytest
 
 from tests.support.paths import ROOT
 from tests.tools import resume
+from tests.tools.digest import current_commit, get_results_directory
 
 pytestmark = pytest.mark.system
 
@@ -59,8 +59,10 @@ class Project:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.summary = root / resume.SUMMARY
-        self.progress = root / resume.PROGRESS
+
+    @property
+    def summary(self) -> Path:
+        return self.root / "build/measurements" / current_commit(self.root) / resume.SUMMARY
 
     def git(self, *args: str) -> str:
         argv = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org", *args]
@@ -107,7 +109,7 @@ def test_killed_run_resumes_and_keeps_earlier_failures(project: Project, args: t
     assert project.run(*args) == (0, "b")
     summary = project.summary.read_text()
     assert "4 passed, 0 failed" in summary
-    assert f"failed at {project.head()}: `test_suite.py::TestAll::test_b`" in summary
+    assert "failed at least once: test_suite.py::TestAll::test_b" in summary
 
 
 def test_shared_fixture_tests_resume_together_and_a_passed_run_starts_over(project: Project) -> None:
@@ -120,35 +122,31 @@ def test_shared_fixture_tests_resume_together_and_a_passed_run_starts_over(proje
 
 
 @pytest.mark.parametrize("args", [(), XDIST], ids=["plain", "xdist"])
-def test_run_stops_between_files_and_continues_in_a_clone(project: Project, args: tuple[str, ...]) -> None:
+def test_run_stops_between_files_and_continues_after_a_commit_of_prose(project: Project, args: tuple[str, ...]) -> None:
     commit = project.commit(LATER_FILE, "test_then.py")
     assert project.run(*args, "--stop-after", "0") == (0, "a b c d")
     assert not project.summary.exists()
-    assert "test_a" not in project.progress.read_text(), "a complete file has only counts"
     project.commit("New figures\n", "README.md")
-
-    clone = Project(project.root.with_name("clone"))
-    project.git("clone", ".", str(clone.root))
-    assert clone.run(*args) == (0, "e f g")
-    assert f"- commit {commit}: 7 passed\n- result: 7 passed" in clone.summary.read_text()
-    assert not clone.progress.exists()
-    entries = [json.loads(line) for line in (clone.root / resume.JOURNAL).read_text().splitlines()]
-    assert [(entry["commit"], entry["outcome"], "seconds" in entry) for entry in entries] == [
-        (commit, "passed", True)
-    ] * 3
+    assert project.run(*args) == (0, "e f g")
+    assert f"commit: {commit}\nresult: 7 passed" in project.summary.read_text()
+    assert project.git("status", "--porcelain") == ""
 
 
-def test_changed_code_resumes_only_on_request(project: Project) -> None:
-    first = project.commit(LATER_FILE, "test_then.py")
-    project.run(FAIL="b")
-    (project.root / "product.py").write_text("")
-    assert project.run() == (pytest.ExitCode.USAGE_ERROR, "")
-    assert project.run("--across-commits", FAIL="b") == (1, "b")
-    second = project.commit(LATER_FILE.replace("test_g", "test_renamed"), "test_then.py")
-    assert project.run("--across-commits") == (0, "b e f g")
-    summary = project.summary.read_text()
-    assert f"{first}: 3 passed\n- commit {first}-dirty: 0 passed\n- commit {second}: 4 passed\n" in summary
-    assert f"failed at {first}, {first}-dirty: `test_suite.py::TestAll::test_b`" in summary
+def test_result_never_combines_different_code(project: Project) -> None:
+    assert project.run(FAIL="b") == (1, "a b c d")
+    product = project.root / "product.py"
+    for text in ("", "CHANGED = True"):
+        product.write_text(text)
+        assert project.run(FAIL="b") == (1, "a b c d")
+    product.unlink()
+    assert project.run() == (0, "b")
+
+
+def test_run_ends_if_the_code_changes_meanwhile(project: Project) -> None:
+    get_results_directory(project.root)
+    project.commit("", "product.py")
+    with pytest.raises(SystemExit):
+        get_results_directory(project.root)
 
 
 def test_crash_of_a_worker_is_a_failure(project: Project) -> None:

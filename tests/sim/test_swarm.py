@@ -36,13 +36,12 @@ def test_search_reaches_every_scenario_early_and_repeats_no_seed() -> None:
 def test_search_stops_at_a_defect_and_its_seed_reproduces_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    page = simulator.PAGE.read_text()
+    monkeypatch.setattr(simulator.Totals, "save", lambda _: pytest.fail("nothing is saved without --record"))
     monkeypatch.setattr(eligibility, "find_local_blocker", lambda *_, **__: Blocker.NO_CARRIER)
     monkeypatch.setattr("sys.argv", ["simulator", "--runs=5", "--processes=1", "--fail-fast", "--json"])
     assert simulator.main() == 1
     report = json.decode(capsys.readouterr().out, type=simulator.SearchReport)
     (failure,) = report.failures
-    assert simulator.PAGE.read_text() == page
 
     monkeypatch.setattr("sys.argv", ["sim", failure.scenario, str(failure.seed), "--json"])
     assert seed_printer.main() == 1

@@ -63,7 +63,7 @@ def test_configured_wait_does_not_violate_l1(cause: str) -> None:
 def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
     """After ten crashes in a minute, pulse's restart delay outlasts the time for which it reports the daemon alive.
 
-    The peer is then right to declare the node lost (seed 9907).
+    The peer is then right to declare the node lost.
     """
     crashes = tuple(FaultSpec(at * SECOND, "kill-daemon", 1) for at in (15, 16, 17, 18, 20, 23, 28, 33, 38, 43))
     plan = RunPlan(seed=1, config=draw_plan(1).config, faults=crashes, check_accuracy=True)
@@ -75,7 +75,7 @@ def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
 
 @pytest.mark.system
 def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
-    """No time passes for a paused machine, so it still trusts its unanswered probes when it resumes (seed 9964)."""
+    """No time passes for a paused machine, so it still trusts its unanswered probes when it resumes."""
     groups = (build_group(0, "non-exclusive", NODE_NAMES), build_group(1, "non-exclusive", NODE_NAMES[::-1]))
     faults = (FaultSpec(10_210 * MS, "freeze", 1, duration_ns=890 * MS), FaultSpec(10_920 * MS, "pause", 0))
     plan = RunPlan(
@@ -110,7 +110,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
             {"H2"},
         ),
     ],
-    ids=["slower than a deadtime is cut (seed 3221)", "cut while both had the ping node (seed 4498)"],
+    ids=["slower than a deadtime is cut", "cut while both had the ping node"],
 )
 def test_overlap_is_attributed_to_the_gap_that_allowed_the_takeover(
     pings: tuple[str, ...], groups: tuple[GroupDef, ...], faults: tuple[FaultSpec, ...], holes: set[str]

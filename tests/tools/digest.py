@@ -1,4 +1,4 @@
-"""Identify the source code that a measurement belongs to, by content digest and by commit, and its machine."""
+"""Identify the commit and the machine that a run's results belong to, and the directory in which they are kept."""
 
 from __future__ import annotations
 
@@ -7,16 +7,17 @@ import os
 import platform
 import subprocess
 from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 
 from tests.support.paths import ROOT
 
-RAW_RESULTS = ROOT / "build/measurements"  # not tracked; the summaries are in docs/
+RAW_RESULTS = ROOT / "build/measurements"  # not tracked; docs/internals/results.md has the figures
 # These do not count as the product or its tests. The guides, recipes and reference do, because slow tests execute them.
-RECORDS_AND_PROSE = (
+PROSE = (
     "CHANGELOG.md",
     "CONTRIBUTING.md",
-    "README.md",  # `make bench` writes its figures into both
+    "README.md",
     "README.zh.md",
     "docs/decisions",
     "docs/index.md",
@@ -57,25 +58,45 @@ def describe_machine() -> str:
 def current_commit(root: Path = ROOT) -> str:
     """Return the abbreviated hash of the last commit that changed the product or its tests, or "" outside Git.
 
-    A commit of recorded results does not change it, so all records of one version name the same commit. The hash is
-    followed by "-dirty" if the product or its tests have uncommitted changes.
+    A commit of prose does not change it, so figures can be entered between two runs. If the product or its tests have
+    uncommitted changes, "-dirty-" and a digest of the files follow.
     """
     commit = _run_git(root, "log", "-1", "--format=%h").strip()
     if _run_git(root, "status", "--porcelain"):
-        return f"{commit}-dirty"
+        return f"{commit}-dirty-{_digest_tree(root)}"
     return commit
 
 
-def digest_tree(root: Path) -> str:
-    """Return a digest (16 hex digits) of the product and its tests in a Git checkout, with uncommitted changes."""
+def get_results_directory(root: Path = ROOT) -> Path:
+    """Return the directory for the results of the current commit, and create it if necessary.
+
+    Each commit has its own, so a resumed run can never combine the results of different code.
+
+    Raises:
+        SystemExit: The product or its tests have changed since this process first asked.
+    """
+    commit = current_commit(root)
+    if commit != _get_first_commit(root):
+        raise SystemExit(f"the product or its tests have changed during the run at {_get_first_commit(root)}")
+    directory = root / RAW_RESULTS.relative_to(ROOT) / commit
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory
+
+
+@cache
+def _get_first_commit(root: Path) -> str:
+    return current_commit(root)
+
+
+def _digest_tree(root: Path) -> str:
     hasher = hashlib.sha256()
     for name in sorted(_run_git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")):
         if (path := root / name).is_file():
             hasher.update(os.fsencode(name) + b"\0" + hashlib.sha256(path.read_bytes()).digest())
-    return hasher.hexdigest()[:16]
+    return hasher.hexdigest()[:8]
 
 
 def _run_git(root: Path, *arguments: str) -> str:
-    """Run a Git command on all paths but RECORDS_AND_PROSE, and return its output; "" if it fails."""
-    argv = ["git", "--no-optional-locks", *arguments, "--", ".", *(f":!{path}" for path in RECORDS_AND_PROSE)]
+    """Run a Git command on all paths but PROSE, and return its output; "" if it fails."""
+    argv = ["git", "--no-optional-locks", *arguments, "--", ".", *(f":!{path}" for path in PROSE)]
     return os.fsdecode(subprocess.run(argv, cwd=root, capture_output=True, check=False).stdout)

@@ -2,7 +2,7 @@
 
     python -m tests.tools.fault_catalog [WORD]
 
-This writes docs/internals/fault-catalog.md. With WORD, it runs only the faults whose description contains it, and only
+This writes tests/data/fault-catalog.md. With WORD, it runs only the faults whose description contains it, and only
 prints the results. Each fault is real, and is repaired before the next one. A message counts as naming the cause if it
 matches the fault's `cause` pattern. The run also fails if a group stays down without its obstacle being shown, or if a
 dry run of an advised command is refused.
@@ -32,7 +32,7 @@ from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster, 
 from tests.support.daemon.advice import Advice, extract_advice, is_unexplained, iter_advice
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/internals/fault-catalog.md"
+PAGE = ROOT / "tests/data/fault-catalog.md"
 AUTHKEYS_TEXT = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
 POLICY_YAML = """schema: 1
 groups:
@@ -83,9 +83,9 @@ def relaunch(*options: str) -> str:
 
 INTRODUCTION = """\
 The tables show the message that an administrator sees for each fault: the title of the worst
-[incident](../guide/tui.md#incidents) in `hbctl status` and the TUI, followed by its first detail. If a cell begins with
+incident in `hbctl status` and the TUI, followed by its first detail. If a cell begins with
 another command, it is that command's output. A dash means that there is no message. To diagnose a cluster, use the
-[troubleshooting guide](../guide/troubleshooting.md).
+troubleshooting guide.
 
 `python -m tests.tools.fault_catalog` injects each fault into a two-node cluster, and generates this page.
 """

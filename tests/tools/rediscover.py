@@ -1,4 +1,4 @@
-"""Measure how soon the simulator rediscovers past engine defects (docs/internals/verification/defects.md).
+"""Measure how soon the simulator rediscovers past engine defects (docs/internals/results.md).
 
 The random runs use a temporary copy of hbcore with all patches in tests/data/defects. A defect is found when a failed
 run also fails with that patch alone, and passes without any. Its patch is then removed, and the search continues.

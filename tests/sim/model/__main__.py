@@ -3,11 +3,10 @@
     python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N] [--drbd]
 
 Results go to build/measurements/model.jsonl. A search that was completed with the current code is not repeated, so the
-check can be interrupted. docs/internals/model.md is replaced only when every search is complete; a partial report goes
-to build/measurements/model.md. Each family of searches runs in its own process; the largest needs 6 GB.
+check can be interrupted. The report is build/measurements/model.txt. Each family of searches runs in its own process;
+the largest needs 6 GB.
 
-The searches of the DRBD model run first, unless `--only` or `--table` is given. They replace
-docs/internals/model-drbd.md.
+The searches of the DRBD model run first, unless `--only` or `--table` is given. Their report is model-drbd.txt.
 """
 
 from __future__ import annotations

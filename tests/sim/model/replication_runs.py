@@ -10,10 +10,9 @@ from msgspec.structs import replace
 from hbcore.engine.policy.replication_rules import ReplicaInputs
 from hbcore.model.replication import DiskState
 from tests.sim.model.replication import Fault, Model, Node, Result, Setup
-from tests.support.paths import ROOT
-from tests.tools.digest import current_commit
+from tests.tools.digest import RAW_RESULTS, current_commit
 
-PAGE, TEMPLATE = ROOT / "docs/internals/model-drbd.md", ROOT / "tests/sim/model/model-drbd.md"
+REPORT = RAW_RESULTS / "model-drbd.txt"
 
 FENCED, UNFENCED = Setup(), Setup(can_fence=False)
 DEFAULT_POLICY = Setup(protected=(False, False))
@@ -130,7 +129,7 @@ def count_outages(setup: Setup, result: Result) -> tuple[int, int]:
 
 
 def write_report() -> bool:
-    """Run all searches and mutations, and replace the page. Return True if every result is as expected."""
+    """Run all searches and mutations, and write the report. Return True if every result is as expected."""
     searches, mutations, passed = [], [], True
     for run in FULL_RUNS:
         started = time.process_time()
@@ -152,7 +151,18 @@ def write_report() -> bool:
         passed &= bool(result.violation)
         mutations.append(f"| {run.rule} | {run.name} | {result.violation or 'NONE'} |")
         print(mutations[-1], "; ".join(result.path), flush=True)
-    text = TEMPLATE.read_text().replace("@DATE@", time.strftime("%Y-%m-%d")).replace("@COMMIT@", current_commit())
-    PAGE.write_text(text.replace("@SEARCHES@", "\n".join(searches)).replace("@MUTATIONS@", "\n".join(mutations)))
-    print(f"wrote {PAGE}")
+    lines = [
+        f"Commit: {current_commit()}",
+        "",
+        "| configuration | faults | states | seconds | violation | failover after a power loss |",
+        "|---|---|---|---|---|---|",
+        *searches,
+        "",
+        "| rule | mutation | result |",
+        "|---|---|---|",
+        *mutations,
+    ]
+    REPORT.parent.mkdir(parents=True, exist_ok=True)
+    REPORT.write_text("\n".join(lines) + "\n")
+    print(f"wrote {REPORT}")
     return passed

@@ -1,4 +1,4 @@
-"""Generate docs/internals/model.md from the stored search results and the template tests/sim/model/model.md."""
+"""Summarize the stored search results in build/measurements/model.txt."""
 
 from __future__ import annotations
 
@@ -8,10 +8,9 @@ from typing import Any
 
 from tests.sim.model import result_store
 from tests.sim.model.result_store import Record
-from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS
 
-PAGE = ROOT / "docs/internals/model.md"
+REPORT = RAW_RESULTS / "model.txt"
 TICK_S = 0.1
 FAULT_TEXTS = {
     "wire A>B": "the heartbeat link drops A's heartbeats",
@@ -65,26 +64,27 @@ def _format_event(event: str) -> str:
 
 
 def write(records: list[Record], planned: int) -> Path:
-    """Write the report and return its path. With fewer than `planned` searches, the tracked page is left as it is."""
+    """Write the report and return its path. `planned` is the number of searches in a complete check."""
     findings = [(record, f) for record in records for f in record["findings"]]
     violations = [(record, f) for record in records for f in result_store.list_violations(record)]
     total = sum(record["states"] for record in records)
     ticks = sum(record["engine_ticks"] for record in records)
-    text = (ROOT / "tests/sim/model/model.md").read_text()
-    text = text.replace("@DATE@", max((record["date"] for record in records), default="-"))
-    text = text.replace("@COMMITS@", ", ".join(sorted({record["commit"] for record in records})))
-    summary = f"{len(records)} of {planned} searches completed: {total:,} states, {ticks:,} engine ticks."
-    text = text.replace("@SUM@", f"{summary}\nViolations outside the protection gaps: {len(violations) or 'none'}.")
-    text = text.replace("@SEARCHES@", "\n".join(_format_search_row(record) for record in records))
-    text = text.replace("@HOLES@", "\n".join(_format_gap_rows(findings)))
-    violation_lines = [
-        f"- {record['run']}: {FINDING_TEXTS[f['verdict']]}: {format_path(f['path'])}" for record, f in violations
+    lines = [
+        f"{len(records)} of {planned} searches completed: {total:,} states, {ticks:,} engine ticks.",
+        f"Violations outside the protection gaps: {len(violations) or 'none'}.",
+        *(f"- {record['run']}: {FINDING_TEXTS[f['verdict']]}: {format_path(f['path'])}" for record, f in violations),
+        "",
+        "| search | states | depth in ticks | engine ticks | seconds | protection gaps found |",
+        "|---|---|---|---|---|---|",
+        *map(_format_search_row, records),
+        "",
+        "| gap | group | topology | result | shortest path | after |",
+        "|---|---|---|---|---|---|",
+        *_format_gap_rows(findings),
     ]
-    text = text.replace("@BAD@", "\n".join(violation_lines) or "- none")
-    page = PAGE if len(records) == planned else RAW_RESULTS / PAGE.name
-    page.parent.mkdir(parents=True, exist_ok=True)
-    page.write_text(text.rstrip() + "\n")
-    return page
+    REPORT.parent.mkdir(parents=True, exist_ok=True)
+    REPORT.write_text("\n".join(lines) + "\n")
+    return REPORT
 
 
 def _format_search_row(record: Record) -> str:

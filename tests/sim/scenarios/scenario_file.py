@@ -1,4 +1,4 @@
-"""Parse and run handwritten two-node scenarios.
+"""Parse and run scripted two-node scenarios.
 
 The same text always produces the same log, which consists of message codes and arguments. The syntax is:
 

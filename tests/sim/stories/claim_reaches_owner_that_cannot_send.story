@@ -1,5 +1,5 @@
 # There is no ping node, heartbeats are delayed, and the owner's NIC stops sending. The owner receives the peer's claim
-# and stops the group before the peer starts it. (Found by the simulator, seed 714.)
+# and stops the group before the peer starts it.
 cluster non-exclusive
 links eth0
 without ping

@@ -1,5 +1,5 @@
 # A daemon that hung for two seconds reads its whole queue before it evaluates the peer. It must not declare the peer
-# lost based on the oldest queued heartbeat. (Found by the simulator, seed 41.)
+# lost based on the oldest queued heartbeat.
 cluster non-exclusive
 links eth0
 10.0 hang node1 for 2

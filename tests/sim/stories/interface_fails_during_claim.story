@@ -1,6 +1,6 @@
 # The ping node is off, so replies from neighbors prove connectivity. Heartbeats are cut, and node2's NIC fails during
-# its claim. Its unanswered probes then prove nothing, so it must withdraw the claim. (Found by the model check: the
-# last reply from a neighbor counted for 400 ms, and both nodes had the address.)
+# its claim. Its unanswered probes then prove nothing, so it must withdraw the claim, however recently a neighbor
+# has replied.
 cluster non-exclusive
 links eth1
 with neighbors

@@ -1,5 +1,5 @@
 # The owner's service NIC fails, and before the handover it freezes for longer than the lease. It must hand the group
-# over although the lease has expired. (Found by the model check: the group stayed down although the peer could run it.)
+# over although the lease has expired.
 # Guards: O3
 cluster non-exclusive
 links eth1

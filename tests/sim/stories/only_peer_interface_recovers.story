@@ -1,5 +1,5 @@
 # Both service NICs fail, which suspends the connectivity check. Only the peer's NIC recovers, so the owner must hand
-# the group over. (Found by the model check: the owner kept it indefinitely.)
+# the group over.
 # Guards: 0003.2
 cluster non-exclusive
 links eth1

@@ -1,6 +1,5 @@
 # Heartbeats are delayed by more than the deadtime. The owner loses connectivity, and the peer's NIC fails meanwhile.
-# The release is too old to be accepted, so the old owner claims the group once its connectivity returns. (Found by the
-# simulator, seed 451.)
+# The release is too old to be accepted, so the old owner claims the group once its connectivity returns.
 cluster non-exclusive
 links eth0 eth1
 6.0 ping node1 one for 10

@@ -1,5 +1,5 @@
 # Heartbeats are delayed by more than the lease, so contact is never two-way. A node must not reclaim a group while its
-# release is still in transit. (Found by the simulator, seed 1396.)
+# release is still in transit.
 # Guards: S2
 cluster non-exclusive
 links eth0

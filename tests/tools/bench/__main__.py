@@ -1,10 +1,10 @@
 """Compare hbtui with keepalived and Pacemaker: `make bench`. Run it as root on an idle machine.
 
-A complete run regenerates docs/internals/measurements.md, its plot and the figures in both READMEs. A measurement that
-fails is repeated once on a new cluster. If it fails again, the page says so, the others still run, and the exit status
-is 1. After that or an interruption, the same command measures only what is missing, if the code is unchanged.
+A complete run writes measurements.md and its plot to build/measurements/COMMIT. A measurement that fails is repeated
+once on a new cluster. If it fails again, the page says so, the others still run, and the exit status is 1. After that
+or an interruption, the same command measures only what is missing.
 
-The exit status is also 1 if hbtui's virtual IP failover misses its target, which the page states.
+The exit status is also 1 if hbtui's virtual IP failover misses its target (`MAX_FAILOVER_RATIO`).
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from msgspec import json
 from tests.support.cluster.harness import LabError
 from tests.tools.bench import page, plot, scenarios
 from tests.tools.bench.pair import MeasurementError, print_progress, require_program
-from tests.tools.bench.results import RESULTS_FILE, BenchResults, Measurement, load_results, source_digest
-from tests.tools.bench.setups import SETUPS, Setup
-from tests.tools.digest import current_commit, describe_machine
+from tests.tools.bench.results import BenchResults, Measurement, load_results
+from tests.tools.bench.setups import MAX_FAILOVER_RATIO, SETUPS, Setup
+from tests.tools.digest import describe_machine, get_results_directory
 
 PLAN = [
     *((setup, scenario) for setup in SETUPS for scenario in scenarios.CLUSTER_SCENARIOS),
@@ -57,7 +57,7 @@ class ScenarioRunner(ExitStack):
                 print_progress(f"{self._cluster.logs() if self._cluster else ''}\n  failed: {errors[-1]}")
                 self._remove_cluster()
         seconds = round(time.monotonic() - started, 1)
-        return Measurement(setup.name, scenario, at, current_commit(), round(load, 1), seconds, samples, errors)
+        return Measurement(setup.name, scenario, at, round(load, 1), seconds, samples, errors)
 
     def _run_scenario(self, setup: Setup, scenario: str) -> Iterator[scenarios.Sample]:
         if scenario == scenarios.MANY_ADDRESS_SCENARIO:
@@ -90,10 +90,10 @@ def run_measurements(only: str, *, fresh: bool) -> BenchResults:
     if (
         fresh
         or results is None
-        or (results.source, results.machine) != (source_digest(), describe_machine())
+        or results.machine != describe_machine()
         or (not only and all(results.has_succeeded(*step) for step in PLAN))
     ):
-        results = BenchResults(source_digest(), describe_machine(), read_versions())
+        results = BenchResults(describe_machine(), read_versions())
     steps = [step for step in PLAN if (only in format_step(*step) if only else not results.has_succeeded(*step))]
     if not steps:
         raise MeasurementError(f"--only matches none of: {'; '.join(format_step(*step) for step in PLAN)}")
@@ -125,14 +125,19 @@ def main() -> int:
     except MeasurementError as error:
         parser.error(str(error))
     if results is None:
-        parser.error(f"{RESULTS_FILE} does not exist: run without --render")
+        parser.error("nothing has been measured at this commit: run without --render")
     print(json.encode(results).decode() if options.json else page.render_page(results))
     if all(results.find(*step) for step in PLAN):
-        plot.draw(results, page.PLOT)
-        page.publish(results)
-        print_progress(f"Updated {page.PAGE}, its plot and the READMEs.")
+        directory = get_results_directory()
+        plot.draw(results, directory / page.PLOT)
+        (directory / page.PAGE).write_text(page.render_page(results))
+        print_progress(f"Wrote {directory / page.PAGE} and its plot.")
     else:
-        print_progress("The run is incomplete, so no file was updated. `make bench` measures the rest.")
+        print_progress("The run is incomplete, so no page was written. `make bench` measures the rest.")
+    if results.misses_target:
+        print_progress(
+            f"The failover takes {results.failover_ratio:.3f} of keepalived's time, over {MAX_FAILOVER_RATIO}."
+        )
     return int(results.misses_target or any(not measurement.samples for measurement in results.measurements))
 
 

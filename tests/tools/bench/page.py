@@ -1,19 +1,17 @@
-"""Render the results of `make bench` as docs/internals/measurements.md and as rows of the READMEs' tables."""
+"""Render the results of `make bench` as a page, which a release copies to docs/internals/measurements.md."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from tests.support.paths import ROOT
+from hbcore import __version__
 from tests.tools.bench import scenarios
 from tests.tools.bench.results import BenchResults
-from tests.tools.bench.setups import HBTUI, MAX_FAILOVER_RATIO, SETUPS, Setup
+from tests.tools.bench.setups import HBTUI, SETUPS, Setup
 
-PAGE = ROOT / "docs/internals/measurements.md"
-PLOT = PAGE.with_suffix(".svg")
+PAGE, PLOT = "measurements.md", "measurements.svg"
 MIN_ADVANTAGE = 0.1  # a smaller difference between medians does not count as a loss
 DECIMALS = {"s": 2, "ms": 0, "%": 2, "MB": 0}
 
@@ -63,32 +61,10 @@ STALL_EFFECTS = (
     Metric("outage", "Outage", "s"),
 )
 
-# For each README: the translated phrases for its cells, and the generated rows by label.
-README_TABLES = {
-    ROOT / "README.md": (
-        {"absent": "not applicable", "unmeasured": "not measured"},
-        {
-            "Virtual IP failover": ADDRESS_FAILOVER,
-            "Database failover with fencing": DATABASE_FAILOVER,
-            "Idle CPU, share of one core": CPU,
-            "Idle memory": MEMORY,
-        },
-    ),
-    ROOT / "README.zh.md": (
-        {"absent": "不适用", "unmeasured": "未测量"},
-        {
-            "虚拟 IP 故障切换": ADDRESS_FAILOVER,
-            "数据库故障切换（有隔离）": DATABASE_FAILOVER,
-            "空闲时的 CPU 占用（单核）": CPU,
-            "空闲时的内存占用": MEMORY,
-        },
-    ),
-}
-
 TEMPLATE = """# Measurements
 
-hbtui beside keepalived and Pacemaker, with the same two lab nodes, client and faults. `make bench` generates this page
-and its plot; do not edit them. Times are medians, with the range in parentheses. Less is better throughout.
+hbtui beside keepalived and Pacemaker, with the same two lab nodes, client and faults. This page and its plot are the
+output of `make bench`. Times are medians, with the range in parentheses. Less is better throughout.
 
 {conditions}
 
@@ -106,9 +82,6 @@ any amount. Of the idle figures, those of the active node are compared.
 ## Failover and switchover
 
 {failover}
-
-The target for hbtui's virtual IP failover is at most {max_ratio} times keepalived's, both at their defaults.
-{verdict}
 
 - **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
   The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
@@ -149,14 +122,6 @@ database and the fence devices are added to the files that it writes. The 500 vi
 
 The tuned setups are examples, not limits: keepalived accepts an `advert_int` down to 0.01 s. With so few samples,
 the figures show typical values, not the worst case.
-
-## Verification runs
-
-Correctness is tested by other long runs. Each keeps its last result:
-
-- [All tests](verification/test-all.md) (`make test-all`)
-- [Random faults against real daemons](verification/chaos.md) (`make chaos`)
-- [Simulated clusters under random faults](verification/simulator.md) (the last step of `make soak`)
 """
 
 
@@ -210,9 +175,8 @@ def _render_losses(results: BenchResults, ours: Setup) -> str:
 
 def _describe_conditions(results: BenchResults) -> Iterator[str]:
     measurements = results.measurements
-    dates, commits = sorted({m.at[:10] for m in measurements}), dict.fromkeys(m.commit for m in measurements)
     loads = [m.load for m in measurements]
-    yield f"- Date: {', '.join(dates)}; commit: {', '.join(commits)}; {results.versions}"
+    yield f"- Versions: hbtui {__version__}, {results.versions}"
     yield f"- Machine: {results.machine}"
     yield f"- Load average, including the lab: {min(loads)} to {max(loads)}"
     for m in measurements:
@@ -221,25 +185,16 @@ def _describe_conditions(results: BenchResults) -> Iterator[str]:
             yield f"- {outcome}: {m.scenario} of {m.setup}: `{m.errors[-1].replace('`', '')}`"
 
 
-def _describe_target(results: BenchResults) -> str:
-    if results.failover_ratio is None:
-        return "This run did not measure it."
-    outcome = "**misses**" if results.misses_target else "meets"
-    return f"This run {outcome} it, with a ratio of {results.failover_ratio:.3f}."
-
-
 def render_page(results: BenchResults) -> str:
     return TEMPLATE.format(
         conditions="\n".join(_describe_conditions(results)),
-        plot=PLOT.name,
+        plot=PLOT,
         setups=render_table(
             ["Setup", "Timers"], ([s.name, s.timers if s.tuning else f"Defaults: {s.timers}"] for s in SETUPS)
         ),
         advantage=MIN_ADVANTAGE,
         losses="\n\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
         failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),
-        max_ratio=MAX_FAILOVER_RATIO,
-        verdict=_describe_target(results),
         power_losses=scenarios.POWER_LOSSES,
         switchovers=scenarios.SWITCHOVERS,
         many_runs=scenarios.MANY_ADDRESS_RUNS,
@@ -248,28 +203,3 @@ def render_page(results: BenchResults) -> str:
         idle_s=scenarios.IDLE_S,
         cpu_step=1 / scenarios.IDLE_S,  # /proc counts CPU time in ticks of 10 ms
     )
-
-
-def update_readme(text: str, results: BenchResults, words: dict[str, str], rows: dict[str, Metric]) -> str:
-    """Return a README with the figures for the default settings. `words` and `rows` are an entry of `README_TABLES`.
-
-    Raises:
-        ValueError: The README lacks one of the rows.
-    """
-    defaults = [setup for setup in SETUPS if not setup.tuning]
-    for label, metric in rows.items():
-        cells = [label]
-        for setup in defaults:
-            is_absent = metric is DATABASE_FAILOVER and not setup.has_database
-            cells.append(metric.format(results, setup) or words["absent" if is_absent else "unmeasured"])
-        text, count = re.subn(rf"^\| {re.escape(label)} \|.*$", f"| {' | '.join(cells)} |", text, flags=re.MULTILINE)
-        if count != 1:
-            raise ValueError(f"the comparison table needs exactly one row labeled {label!r}")
-    return text
-
-
-def publish(results: BenchResults) -> None:
-    """Write the page and update the READMEs."""
-    PAGE.write_text(render_page(results))
-    for path, (words, rows) in README_TABLES.items():
-        path.write_text(update_readme(path.read_text(), results, words, rows))

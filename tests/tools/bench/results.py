@@ -1,4 +1,4 @@
-"""The results of `make bench`, which are saved in build/measurements/bench.json after each measurement."""
+"""The results of `make bench`, which are saved in build/measurements/COMMIT/bench.json after each measurement."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import statistics
 from msgspec import Struct, field, json
 
 from tests.tools.bench.setups import DEFAULT_KEEPALIVED, HBTUI, MAX_FAILOVER_RATIO, Setup
-from tests.tools.digest import RAW_RESULTS, digest_sources
+from tests.tools.digest import get_results_directory
 
-RESULTS_FILE = RAW_RESULTS / "bench.json"
+RESULTS_FILE = "bench.json"
 
 
 class Measurement(Struct, frozen=True):
@@ -26,7 +26,6 @@ class Measurement(Struct, frozen=True):
     setup: str
     scenario: str
     at: str
-    commit: str
     load: float
     seconds: float
     samples: dict[str, list[float]]
@@ -34,9 +33,8 @@ class Measurement(Struct, frozen=True):
 
 
 class BenchResults(Struct):
-    """The measurements of one run. `source` is the `source_digest` that they belong to."""
+    """The measurements of one run."""
 
-    source: str
     machine: str
     versions: str
     measurements: list[Measurement] = field(default_factory=list)
@@ -71,17 +69,13 @@ class BenchResults(Struct):
         return self.failover_ratio is not None and self.failover_ratio > MAX_FAILOVER_RATIO
 
     def save(self) -> None:
-        RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
-        temporary = RESULTS_FILE.with_suffix(".new")
+        path = get_results_directory() / RESULTS_FILE
+        temporary = path.with_suffix(".new")
         temporary.write_bytes(json.encode(self))
-        temporary.rename(RESULTS_FILE)
+        temporary.rename(path)
 
 
 def load_results() -> BenchResults | None:
-    """Return the results of the last run, or None if there has been none."""
-    return json.decode(RESULTS_FILE.read_bytes(), type=BenchResults) if RESULTS_FILE.exists() else None
-
-
-def source_digest() -> str:
-    """Return a digest of the code that the figures depend on."""
-    return digest_sources(["hbcore/**/*.py", "tests/tools/bench/setups.py", "tests/tools/bench/scenarios.py"])
+    """Return the results of the last run at the current commit, or None if there has been none."""
+    path = get_results_directory() / RESULTS_FILE
+    return json.decode(path.read_bytes(), type=BenchResults) if path.exists() else None

@@ -242,7 +242,7 @@ def _compute_digest(call: Call, parameter: int) -> str:
 def _simulate(cib: str) -> str:
     command = ["crm_simulate", "--simulate", "--xml-pipe"]
     result = subprocess.run(command, input=cib, capture_output=True, text=True, check=False)
-    # Pacemaker 2.1.5 plans to move a primary whose dependent is blocked (seed 726). That transition cannot complete,
+    # Pacemaker 2.1.5 plans to move a primary whose dependent is blocked. That transition cannot complete,
     # and the output lists the actions that a cluster would execute until then.
     if "An invalid transition was produced" not in result.stderr:
         result.check_returncode()

@@ -2,9 +2,8 @@
 
     python -m tests.tools.soak [--fresh] [--only KIND] [--count N] [--table]
 
-Each run, passed or failed, is appended to build/measurements/soak.jsonl before the next one starts. Recorded runs are
-not repeated while the source is unchanged, so the soak test can be interrupted at any time. A summary is printed at
-the end.
+Each run, passed or failed, is appended to build/measurements/COMMIT/soak.jsonl before the next one starts. Recorded
+runs are not repeated, so the soak test can be interrupted at any time. A summary is printed at the end.
 """
 
 from __future__ import annotations
@@ -38,8 +37,8 @@ def main() -> int:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up load processes and clusters, as on Ctrl-C
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with SIGINT ignored
-    if not options.table:
-        result_store.prune_records(discard_all=options.fresh)
+    if options.fresh and not options.table:
+        result_store.get_results_file().unlink(missing_ok=True)
     for kind, (required, run_scenario) in SCENARIOS.items():
         wanted = options.count or required
         missing = wanted - len(result_store.load_records(kind))

@@ -1,7 +1,4 @@
-"""Store and summarize the results of `make soak`.
-
-Results go to build/measurements/soak.jsonl. Only those of the current source count.
-"""
+"""Store and summarize the results of `make soak`, in build/measurements/COMMIT/soak.jsonl."""
 
 from __future__ import annotations
 
@@ -11,29 +8,13 @@ import os
 import statistics
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
+from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
 
-from tests.tools.digest import RAW_RESULTS, current_commit, describe_machine, digest_sources
+from tests.tools.digest import current_commit, describe_machine, get_results_directory
 
-RESULTS_FILE = RAW_RESULTS / "soak.jsonl"
-SIM_DIRECTORIES = ("hbcore/model", "hbcore/engine", "tests/support/sim", "tests/sim/scenarios")
-DAEMON_PACKAGES = (
-    "model",
-    "engine",
-    "pulse",
-    "daemon",
-    "host",
-    "ipc",
-    "links",
-    "agents",
-    "lab",
-    "api",
-    "alerts",
-    "history",
-)
 Record = dict[str, Any]
 
 
@@ -82,52 +63,30 @@ TITLES = {
 }
 
 
-@cache
-def source_digest(kind: str) -> str:
-    """Return a digest of the source that this kind of run depends on. Results for another digest are ignored."""
-    if kind == "sim":
-        return digest_sources(f"{directory}/**/*.py" for directory in SIM_DIRECTORIES)
-    return digest_sources(f"hbcore/{package}/**/*.py" for package in DAEMON_PACKAGES)
+def get_results_file() -> Path:
+    return get_results_directory() / "soak.jsonl"
 
 
 def load_records(kind: str) -> list[Record]:
-    """Return the records of this kind that were measured with the current source."""
-    if not RESULTS_FILE.exists():
-        return []
-    records = map(json.loads, RESULTS_FILE.read_text().splitlines())
-    return [record for record in records if record["kind"] == kind and record.get("code") == source_digest(kind)]
+    """Return the records of this kind that were measured at the current commit."""
+    path = get_results_file()
+    records = map(json.loads, path.read_text().splitlines() if path.exists() else ())
+    return [record for record in records if record["kind"] == kind]
 
 
 def append_record(kind: str, record: Record) -> None:
     """Append a record durably, together with the conditions of its run."""
-    RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     metadata = {
         "kind": kind,
         "at": timestamp,
-        "commit": current_commit(),
-        "code": source_digest(kind),
         "root": os.geteuid() == 0,
         "load": round(os.getloadavg()[0], 1),
     }
-    with RESULTS_FILE.open("a") as file:
+    with get_results_file().open("a") as file:
         file.write(json.dumps({**metadata, **record}) + "\n")
         file.flush()
         os.fsync(file.fileno())
-
-
-def prune_records(*, discard_all: bool) -> None:
-    """Delete the records that were measured with a different source, or all of them with `discard_all`."""
-    if not RESULTS_FILE.exists():
-        return
-    lines = RESULTS_FILE.read_text().splitlines()
-    retained = (
-        []
-        if discard_all
-        else [line for line in lines if (record := json.loads(line)).get("code") == source_digest(record["kind"])]
-    )
-    if retained != lines:
-        RESULTS_FILE.write_text("".join(line + "\n" for line in retained))
 
 
 def format_record(record: Record) -> str:
@@ -157,7 +116,7 @@ def print_summary(
     """Print a section for each kind of run, with `sim_summary` as the body of the simulator's section.
 
     Returns:
-        True if `sim_passed` and, for the current source, each kind has at least its `required_runs`, all runs passed
+        True if `sim_passed` and, at the current commit, each kind has at least its `required_runs`, all runs passed
         and all limits were met.
     """
     by_kind = {kind: load_records(kind) for kind in required_runs}
@@ -199,8 +158,7 @@ def describe_conditions(kind: str, records: Sequence[Record]) -> Iterator[str]:
     """List how many runs passed, the errors of the others, and when and where they ran."""
     yield f"- {sum(record['ok'] for record in records)} of {len(records)} passed: {TITLES[kind]}."
     yield from (f"  - {record['at']}: {record['error']}" for record in records if not record["ok"])
-    commits = ", ".join(dict.fromkeys(record["commit"] for record in records))
-    yield f"- date: {format_range([record['at'][:10] for record in records])}; commits: {commits}"
+    yield f"- date: {format_range([record['at'][:10] for record in records])}; commit: {current_commit()}"
     yield f"- machine: {describe_machine()}; load average: {format_range([record['load'] for record in records])}"
 
 

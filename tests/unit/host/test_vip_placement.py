@@ -1,4 +1,4 @@
-"""Test IPv4 VIP placement on hand-written interface tables, and ARP frames and their BPF filter."""
+"""Test IPv4 VIP placement on synthetic interface tables, and ARP frames and their BPF filter."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test IPv6 VIP placement on hand-written interface tables, and Neighbor Discovery frames and their BPF filter."""
+"""Test IPv6 VIP placement on synthetic interface tables, and Neighbor Discovery frames and their BPF filter."""
 
 from __future__ import annotations
 

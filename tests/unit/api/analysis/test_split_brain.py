@@ -1,4 +1,4 @@
-"""Test split-brain detection and recovery advice on hand-written statuses and a simulated clock."""
+"""Test split-brain detection and recovery advice on synthetic statuses and a simulated clock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test the lab's outage and duplicate-owner detection on hand-written probe histories and packet captures.
+"""Test the lab's outage and duplicate-owner detection on synthetic probe histories and packet captures.
 
 Each detector gets cases that it must flag and cases that it must not. No namespaces are needed.
 """
