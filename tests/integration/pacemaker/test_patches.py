@@ -11,7 +11,7 @@ from hbcore.pacemaker import patches, planner
 from hbcore.pacemaker.cib import attributes
 from tests.support.pacemaker.file_cluster import CibFile, parse_xml
 
-pytestmark = pytest.mark.needs("cibadmin", "crm_diff")
+pytestmark = pytest.mark.needs("crm_mon")
 UPDATE_STATUS = "crm_attribute --type status --node a --name load --update 1"
 CHANGE_CONFIGURATION = "crm_attribute --name no-quorum-policy --update ignore"
 
