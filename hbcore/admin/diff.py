@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 
 from hbcore.api.sanitize import sanitize_text
+from hbcore.file_text import decode_text, replace_invalid
 from hbcore.redact import mask_config_line
 
 MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
@@ -12,7 +13,7 @@ MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 
 def format_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
     """Return a unified diff, sanitized for terminals and truncated to `MAX_DIFF_LINES`."""
-    old_lines, new_lines = (data.decode("utf-8", "replace").splitlines() for data in (before, after))
+    old_lines, new_lines = (replace_invalid(decode_text(data)).splitlines() for data in (before, after))
     lines = list(difflib.unified_diff(old_lines, new_lines, old_label, new_label, lineterm=""))
     truncation = [f"... {len(lines) - MAX_DIFF_LINES}"] if len(lines) > MAX_DIFF_LINES else []
     return [

@@ -20,6 +20,7 @@ from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFi
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys, tunnel_key
+from hbcore.file_text import decode_text, encode_text
 from hbcore.messages.coded_text import coded
 from hbcore.model.keys import KEY_FILES, Keyring
 from hbcore.tunnel import credentials
@@ -46,10 +47,11 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     for node, (_, other) in current.items():
         if not keys.is_compatible_with(other):
             raise ControlError("key-differs", node=node, first=nodes.first)
+    original = hosts[nodes.first].files[AUTHKEYS_FILE]
     texts = build_rotation_steps(text, keys, secrets.token_hex(KEY_BYTES))
     requests = {
         node: [
-            InstallFiles(files=_encode_authkeys(step) | credential, reload_keys=True)
+            InstallFiles(files={AUTHKEYS_FILE: encode_text(step, original), **credential}, reload_keys=True)
             for step, credential in zip(texts, steps, strict=True)
         ]
         for node, steps in _build_credential_steps(hosts, _list_witnesses(hosts, nodes)).items()
@@ -115,17 +117,13 @@ def _build_credential_steps(
 
 
 def _parse_authkeys(node: str, source: HostFiles) -> tuple[str, Keyring]:
-    text = source.files.get(AUTHKEYS_FILE, b"").decode("utf-8", "surrogateescape")
+    text = decode_text(source.files.get(AUTHKEYS_FILE))
     if (keys := authkeys.parse(text)[0]) is None:
         raise ControlError(
             "key-config-invalid",
             coded("setup-on-node", node=node, text=coded("key-config-invalid", path=source.config_dir)),
         )
     return text, keys
-
-
-def _encode_authkeys(text: str) -> dict[str, bytes | None]:
-    return {AUTHKEYS_FILE: text.encode("utf-8", "surrogateescape")}
 
 
 def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from hbcore.admin import local_daemon
 from hbcore.admin.check import members
+from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.errors import make_message
@@ -58,7 +59,9 @@ def list_config_errors(config_dir: Path, *, as_edited: bool = False) -> list[str
     store = VersionStore(config_dir)
     head = None if as_edited else store.read_head()
     committed = {} if head is None else members.select_committed(store, head)
-    problems = run_preflight(config_dir, get_local_node_name(), committed=committed).problems
+    node = get_local_node_name()
+    checked = run_preflight(config_dir, node, committed=committed, defers_refusals=True)
+    problems = checked.problems if committed else enforce_new_refusals(checked.problems, config_dir, node)
     lines = format_problems([problem for problem in problems if has_errors([problem])], f"{config_dir}/")
     if lines and head and (note := members.explain_ignored_edits(store, head, committed, is_valid=False)):
         lines.append(note)

@@ -27,6 +27,7 @@ from hbcore.alerts.compose import AlertKind, AlertMessage, DeliveryRequest, Deli
 from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES
 from hbcore.config.parsers.alert_targets import parse_target_file
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.file_text import decode_text, replace_invalid
 from hbcore.messages import format_message, i18n
 from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import format_duration, format_time
@@ -140,7 +141,7 @@ def read_secret_file(path: str) -> str:
         with open(path, "rb") as file:
             if os.fstat(file.fileno()).st_mode & 0o077:
                 raise PermissionError(1, "readable by other users: run chmod 600")
-            return file.read(MAX_FILE_BYTES).decode("utf-8", "replace")
+            return replace_invalid(decode_text(file.read(MAX_FILE_BYTES)))
     except OSError as error:
         raise InvalidAlertTargetError(coded("alert-file", path=path, reason=error.strerror)) from None
 

@@ -25,6 +25,7 @@ from hbcore.admin.check import members
 from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.load import load_config, parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
+from hbcore.config.refusals import select_refusals
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
@@ -148,6 +149,9 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         return None
     with contextlib.suppress(OSError):  # a full disk must not prevent the start
         _accept_edited_ha_cf(store, version)
+    if refusals := select_refusals(checked.problems):
+        options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
+    loaded_files.write_refusals(options.runtime, refusals)
     return PulseSettings(
         node,
         replace(checked.config, version=version.ref, overrides=version.overrides),

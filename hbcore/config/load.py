@@ -17,6 +17,7 @@ from msgspec import Struct
 from hbcore.config import cluster
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tunnel_key
 from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.file_text import decode_text
 from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity, has_errors
 from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
 
@@ -68,7 +69,7 @@ def load_config(
         data = committed[name]
         if data is None and name == HBCORE_YAML:
             return None
-        return (data or b"").decode("utf-8", "surrogateescape")
+        return decode_text(data)
 
     ha_text, resources_text, yaml_text = map(read_text, (REQUIRED_FILES[0], REQUIRED_FILES[2], HBCORE_YAML))
     keys = _load_keys(config_dir, problems)
@@ -111,7 +112,7 @@ def parse_valid(files: Mapping[str, bytes | None]) -> ClusterConfig | None:
 
 @functools.lru_cache(maxsize=4)  # a change consults its old and new configuration many times
 def _parse_draft(*contents: bytes) -> tuple[ClusterConfig, bool]:
-    ha_text, resources_text, yaml_text = (data.decode("utf-8", "surrogateescape") for data in contents)
+    ha_text, resources_text, yaml_text = (decode_text(data) for data in contents)
     ha, ha_problems = ha_cf.parse(ha_text)
     groups, group_problems = haresources.parse(resources_text)
     options, option_problems = hbcore_yaml.parse(yaml_text)
@@ -191,7 +192,7 @@ def read_config_file(config_dir: Path, name: str, problems: list[Problem], *, se
         report.error(1, "utf16")
         data = None
     problems += report.finish()
-    return None if data is None else data.decode("utf-8", "surrogateescape")
+    return None if data is None else decode_text(data)
 
 
 def get_size_limit(name: str) -> int:

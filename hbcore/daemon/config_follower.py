@@ -107,6 +107,7 @@ class ConfigFollower:
         self._recorded_holds = self.held_groups
         self._state = state
         self._status = status
+        status.refusals = loaded_files.read_refusals(runtime_dir)
         self._store = VersionStore(config_dir)
         self._runtime_dir = runtime_dir
         self._synchronize = synchronize
@@ -161,6 +162,8 @@ class ConfigFollower:
             self._wakeup.clear()
             await self._release_groups()
             await self._poll_store()
+            if self._status.refusals and self._inspection.due_s == math.inf:  # the remedy may be outside the store
+                self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
             if self._must_load or self._inspection.due_s <= time.monotonic():
                 await self._call_helper(None, self._inspection)
             self._state.extend_steady_state(clock.now_ns())
@@ -219,7 +222,13 @@ class ConfigFollower:
                 return
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
-        request = SyncRequest(self._state.config.version, step, load=self._must_load, loaded_digest=self._loaded_digest)
+        request = SyncRequest(
+            self._state.config.version,
+            step,
+            load=self._must_load,
+            loaded_digest=self._loaded_digest,
+            has_refusals=bool(self._status.refusals),
+        )
         self._must_load = False
         result = await self._synchronize(request)
         if result.failure is not None and result.failure != attempt.failure:
@@ -229,6 +238,10 @@ class ConfigFollower:
             return
         self._status.ha_cf_error = result.ha_cf_error
         self._status.members_error = result.members_error
+        if result.refusals != self._status.refusals:
+            self._status.refusals = result.refusals
+            with contextlib.suppress(OSError):  # the next start of hbcored writes it again
+                loaded_files.write_refusals(self._runtime_dir, result.refusals)
         self._wakeup.set()
         if result.config is not None and not await self._load(result.config):
             self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)

@@ -16,7 +16,7 @@ from hbcore.engine.policy import admission
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions
 from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.config import SECOND, ClusterConfig, Problem
 from hbcore.model.config_sync import NodeVersion, are_siblings
 from hbcore.model.group_change import list_resource_keys, list_stops
 from hbcore.model.group_identity import resolve_identities
@@ -199,6 +199,7 @@ class ConfigState(Struct):
         edit_error: Their first error.
         ha_cf_error: See `SyncResult.ha_cf_error`.
         members_error: See `SyncResult.members_error`.
+        refusals: The committed settings that a change could no longer introduce (`hbcore.config.refusals`).
     """
 
     progress: ProgressTracker = field(default_factory=ProgressTracker)
@@ -209,6 +210,7 @@ class ConfigState(Struct):
     edit_error: Message | None = None
     ha_cf_error: Message | None = None
     members_error: Message | None = None
+    refusals: tuple[Problem, ...] = ()
 
 
 def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: RaiseAlarm) -> None:
@@ -227,6 +229,10 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("alarm-ha-cf-invalid", local.node, node=local.node, error=config.ha_cf_error.coded)
     if config.members_error is not None:
         alarm("alarm-members-edited", local.node, node=local.node, error=config.members_error.coded)
+    for problem in config.refusals[:1]:  # the remedy lists the others
+        location = problem.location.file + (f":{problem.location.line}" if problem.location.line else "")
+        error = coded("problem-at", location=location, text=coded(problem.code, **dict(problem.args)))
+        alarm("alarm-config-refused", local.node, node=local.node, error=error)
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
     known = newest.number

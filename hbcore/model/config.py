@@ -50,12 +50,17 @@ class SourceLocation(Struct, frozen=True):
 
 
 class Problem(Struct, frozen=True):
-    """A diagnostic about the configuration, as a message code with its arguments."""
+    """A diagnostic about the configuration, as a message code with its arguments.
+
+    A problem that `is_refusal` is an error in a change, but only a warning in a configuration that is already committed
+    (`hbcore.config.refusals`).
+    """
 
     location: SourceLocation
     severity: Severity
     code: str
     args: tuple[tuple[str, str], ...] = ()
+    is_refusal: bool = False
 
 
 def has_errors(problems: Iterable[Problem]) -> bool:

@@ -10,12 +10,13 @@ from collections.abc import Mapping, Sequence
 
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import tunnel_key
+from hbcore.file_text import decode_text
 from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM
 
 
 def read_keys(files: Mapping[str, bytes | None]) -> list[bytes]:
     """Return the keys in the tunnel.key among `files`; none if it is missing or invalid."""
-    return tunnel_key.parse((files.get(TUNNEL_KEY) or b"").decode("utf-8", "replace"))
+    return tunnel_key.parse(decode_text(files.get(TUNNEL_KEY)))
 
 
 def build_files(keys: Sequence[bytes], node: str, *, is_witness: bool) -> dict[str, bytes | None]:

@@ -10,7 +10,7 @@ import msgspec
 from hbcore.admin.change import changeset, check_trial, dependent_storage, hazards, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
-from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
@@ -23,6 +23,7 @@ from hbcore.config.load import parse_draft, parse_valid
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
+from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ConfigVersion, has_errors
@@ -163,7 +164,11 @@ def _list_outcomes(draft: Changeset) -> Iterator[ConfigFinding]:
 
 def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
     """Return the files with the editor's texts."""
-    return {**files, "ha.cf": encode_text(editor.ha_cf), "hbcore.yaml": encode_text(editor.yaml) or None}
+    return {
+        **files,
+        "ha.cf": encode_text(editor.ha_cf, files.get("ha.cf")),
+        "hbcore.yaml": encode_text(editor.yaml, files.get("hbcore.yaml")) or None,
+    }
 
 
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:

@@ -12,16 +12,13 @@ from collections.abc import Iterable, Sequence
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import DirectiveEdit, HaCfChange, NodeChange
 from hbcore.config.edit import ha_cf_edit, node_edit
+from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore
 
 
 def decode_file(files: FileContents, name: str = "ha.cf") -> str:
-    """Return a file's text, or "" if it is missing. `encode_text` restores bytes that are not UTF-8."""
-    return (files.get(name) or b"").decode("utf-8", "surrogateescape")
-
-
-def encode_text(text: str) -> bytes:
-    return text.encode("utf-8", "surrogateescape")
+    """Return a file's text, or "" if it is missing."""
+    return decode_text(files.get(name))
 
 
 def compute_digest(data: bytes | None) -> str:
@@ -85,7 +82,7 @@ def edit_nodes(data: bytes | None, nodes: NodeChange | None) -> bytes | None:
     if nodes is None:
         return data
     edit = node_edit.NodeEdit(nodes.add, nodes.remove, tuple(nodes.ucast), tuple(nodes.removed_addresses))
-    return encode_text(node_edit.edit_ha_cf(decode_file({"ha.cf": data}), edit))
+    return encode_text(node_edit.edit_ha_cf(decode_text(data), edit), data)
 
 
 def edit_file(
@@ -96,7 +93,7 @@ def edit_file(
     change: HaCfChange | None,
 ) -> bytes | None:
     """Like `edit_local_file`, for the contents `data` and the history `versions`."""
-    text = decode_file({"ha.cf": edit_nodes(data, nodes)})
+    text = decode_text(edit_nodes(data, nodes))
     if change is not None:
         text = apply_change(versions, node, text, change)
-    return encode_text(text) or data
+    return encode_text(text, data) or data

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change import commit_checks
-from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file
 from hbcore.admin.change.rollout import POLL_INTERVAL_S, Rollout, version_from_ref
 from hbcore.admin.check import members
 from hbcore.admin.dispatch import AdminContext
@@ -17,6 +17,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import Alarm, LocalSettings
 from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import parse_draft
+from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import (
     SHARED_FILES,
     FileContents,
@@ -86,7 +87,7 @@ def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
             files = rollout.fetch_files(node)
             break
     sync = build_sync_edit(decode_file(files))
-    return {"ha.cf": encode_text(ha_cf_edit.edit(text, sync.remove, sync.add)) or None, **shared}
+    return {"ha.cf": encode_text(ha_cf_edit.edit(text, sync.remove, sync.add), current["ha.cf"]) or None, **shared}
 
 
 def find_reverted_commands(store: VersionStore, files: FileContents) -> list[ConfigFinding]:

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import drbd, members, readiness
+from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import EXPOSURE_CODES
@@ -30,6 +31,7 @@ from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
+from hbcore.config.refusals import enforce_refusals
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
@@ -119,13 +121,15 @@ def validate_files(
     in_effect = members.select_in_effect(snapshot) if committed.is_stored else None
     current = run_preflight(config_dir, node, committed=in_effect)
     known_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
+    tolerated = current.problems if in_effect else ()
     if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited
+        tolerated = tuple(p for p in tolerated if not p.location.file.endswith(LDIRECTORD_CF))
         known_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
 
     secrets = shared_secrets.select_missing(config_dir, files, "")
     staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
     with stage_files(config_dir, staged) as staging_dir:
-        result = run_preflight(staging_dir, node)
+        result = run_preflight(staging_dir, node, defers_refusals=True)
         errors = [_restore_paths(item, staging_dir, config_dir) for item in result.problems if has_errors([item])]
         if in_effect and errors and all((item.code, item.args) in known_problems for item in errors):
             # An agent that this node already lacks must not prevent every other change.
@@ -135,7 +139,7 @@ def validate_files(
             problems += _check_additions(
                 current.config, result.config, config_dir, staging_dir, send_pings=bool(running_digest)
             )
-    problems = [_restore_paths(item, staging_dir, config_dir) for item in problems]
+    problems = enforce_refusals((_restore_paths(item, staging_dir, config_dir) for item in problems), tolerated)
     if result.config is not None:
         problems = [item for item in problems if _is_caused_by_change(item, current.problems, known_problems)]
     findings = [problem_to_api(item) for item in problems]
@@ -196,6 +200,8 @@ def _is_caused_by_change(problem: Problem, earlier: Sequence[Problem], known: Se
         earlier: The problems of the current configuration.
         known: The codes and arguments of those that need not be repeated.
     """
+    if problem.is_refusal:
+        return problem.severity is Severity.ERROR
     if problem.code == "profile-defaults":  # the preview lists each setting whose value changes
         return False
     new = dict(problem.args)
@@ -211,9 +217,11 @@ def _is_caused_by_change(problem: Problem, earlier: Sequence[Problem], known: Se
 
 def check_files(config_dir: Path, files: Mapping[str, bytes | None]) -> list[ConfigFinding]:
     """Return what `hbctl config check` would report after replacing some files, including existing problems."""
+    node = os.environ.get("HBCORE_NODE")
     with stage_files(config_dir, files) as staging_dir:
-        problems = run_preflight(staging_dir, os.environ.get("HBCORE_NODE")).problems
-    return [problem_to_api(_restore_paths(problem, staging_dir, config_dir)) for problem in problems]
+        staged = run_preflight(staging_dir, node, defers_refusals=True).problems
+    problems = [_restore_paths(problem, staging_dir, config_dir) for problem in staged]
+    return list(map(problem_to_api, enforce_new_refusals(problems, config_dir, node)))
 
 
 def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Problem:

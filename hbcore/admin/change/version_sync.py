@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import commit_checks, ha_cf_change, identities, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
+from hbcore.admin.check.committed import list_refusals
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
@@ -180,7 +181,10 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         if not head.is_stored:
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
+        # A change that this node has validated adds no refusal, and must not wait for a second check.
+        may_be_refused = request.has_refusals or request.step is not None or snapshot.has_ha_cf_edits
         return SyncResult(
+            refusals=list_refusals(config_dir, get_local_node_name()) if may_be_refused else (),
             config=_load_committed(store, snapshot) if must_load else None,
             edited=_inspect_edits(store, head, snapshot.files, request.loaded_digest),
             ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
 from hbcore.agents.search_path import SEARCH_PATH, check_executable, check_interpreter
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.file_text import decode_text, replace_invalid
 from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.messages import format_message
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Problem, Resource
@@ -142,4 +143,4 @@ def _read_script(path: Path) -> str:
             data = file.read(MAX_SCRIPT_BYTES)
     except OSError:
         return ""
-    return "" if b"\0" in data else data.decode("utf-8", "replace")
+    return "" if b"\0" in data else replace_invalid(decode_text(data))

@@ -11,6 +11,7 @@ import contextlib
 from hbcore.config.load import HBCORE_YAML
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf import list_nodes
+from hbcore.file_text import decode_text
 from hbcore.host.storage.config_versions import FileContents, StoredVersion, StoreSnapshot, VersionStore, select_shared
 from hbcore.messages import format_message
 from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
@@ -87,7 +88,7 @@ def _parse_witnesses(files: FileContents) -> set[str] | None:
     """Return the witnesses, or None if hbcore.yaml has an error, which may hide them."""
     if not (data := files.get(HBCORE_YAML)):
         return set()
-    parsed, problems = hbcore_yaml.parse(data.decode("utf-8", "surrogateescape"))
+    parsed, problems = hbcore_yaml.parse(decode_text(data))
     if has_errors(problems):
         return None
     return {entry.word for entry in parsed.witnesses}

@@ -27,6 +27,7 @@ from hbcore.agents import metadata, ocf, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
+from hbcore.config.refusals import enforce_refusals
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host import vip_placement
 from hbcore.host.net.procfs_net import (
@@ -95,6 +96,7 @@ def run_preflight(
     joining: bool = False,
     proc: Path = PROC,
     committed: Mapping[str, bytes | None] | None = None,
+    defers_refusals: bool = False,
 ) -> PreflightResult:
     """Load a configuration directory and check whether this host can run it.
 
@@ -109,7 +111,8 @@ def run_preflight(
         proc: The procfs mount point from which to read routes, addresses and sysctls.
         committed: The shared files to check instead of those in the directory. A node must run its committed version,
             so errors in agents, health checks and hooks are then only warnings. The exception is a script that ignores
-            its arguments, because a probe would start its service.
+            its arguments, because a probe would start its service. Refusals are only warnings too.
+        defers_refusals: Leave refusals as warnings, because the caller finds out which of them are new.
     """
     loaded = load_config(config_dir, node, committed)
     config = loaded.config
@@ -140,7 +143,8 @@ def run_preflight(
         problems += _downgrade_errors(found) if is_running else found
     if config is not None:
         _add_valid_config_problems(problems, config, options)
-    if has_errors(problems):
+    is_strict = not (committed or defers_refusals)
+    if has_errors(enforce_refusals(problems) if is_strict else problems):
         config = None
 
     if draft.witnesses:  # these refuse a change, but stopping the node would protect nothing
@@ -150,6 +154,8 @@ def run_preflight(
         from hbcore.admin.check import lvs  # imports libraries that only load balancers need
 
         problems += lvs.find_problems(draft, config_dir)
+    if is_strict:
+        problems = enforce_refusals(problems)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
 
 

@@ -15,6 +15,8 @@ from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF, load_tunnel_credentia
 from hbcore.config.parsers import haresources, hbcore_yaml
 from hbcore.config.parsers.alert_targets import URL
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.yaml_tree import mask_invalid
+from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import ClusterConfig, Problem, Severity
@@ -94,9 +96,9 @@ def find_witness_leaks(files: FileContents) -> tuple[Problem, ...]:
         if URL.fullmatch(target.to):
             reports[HBCORE_YAML].error(target.location.line, "witness-sees-alert-url", node=witness)
     reported = {problem.location.line for problem in reports[HBCORE_YAML].finish()}
-    for line in set(_locate_embedded_secrets(_decode(files, HBCORE_YAML))) - reported:
+    for line in set(_locate_embedded_secrets(decode_text(files.get(HBCORE_YAML)))) - reported:
         reports[HBCORE_YAML].error(line, "witness-sees-command", node=witness)
-    for line, text in enumerate(_decode(files, LDIRECTORD_CF).split("\n"), 1):
+    for line, text in enumerate(decode_text(files.get(LDIRECTORD_CF)).split("\n"), 1):
         if not text.lstrip().startswith("#") and mask_config_line(text) != text:
             reports[LDIRECTORD_CF].error(line, "witness-sees-lvs-password", node=witness)
     return tuple(problem for report in reports.values() for problem in report.finish())
@@ -105,28 +107,24 @@ def find_witness_leaks(files: FileContents) -> tuple[Problem, ...]:
 def read_files(config_dir: Path) -> dict[str, bytes | None]:
     """Return the configuration files other than the keys. One that cannot be read is empty."""
     texts = {name: read_config_file(config_dir, name, []) or "" for name in VERSIONED_FILES}
-    return {name: text.encode("utf-8", "surrogateescape") for name, text in texts.items()}
-
-
-def _decode(files: FileContents, name: str) -> str:
-    return (files.get(name) or b"").decode("utf-8", "surrogateescape")
+    return {name: encode_text(text) for name, text in texts.items()}
 
 
 def _locate_embedded_secrets(text: str) -> Iterator[int]:
     """Yield the line of each YAML value that contains a secret, such as a hook's command or a check's URL."""
     with contextlib.suppress(yaml.YAMLError):  # the parser reports it
-        for token in yaml.scan(text, yaml.SafeLoader):
+        for token in yaml.scan(mask_invalid(text), yaml.SafeLoader):
             if isinstance(token, yaml.ScalarToken) and find_secrets(token.value.split()):
                 yield token.start_mark.line + 1
 
 
 def _locate_plain_secrets(files: FileContents) -> Iterator[tuple[str, int, str]]:
     """Yield the file, the line and the resource's name for each secret that is written out."""
-    for group in haresources.parse(_decode(files, "haresources"))[0]:
+    for group in haresources.parse(decode_text(files.get("haresources")))[0]:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
             if find_secrets(resource.args):
                 yield "haresources", line, resource.name
-    for options in hbcore_yaml.parse(_decode(files, HBCORE_YAML))[0].groups:
+    for options in hbcore_yaml.parse(decode_text(files.get(HBCORE_YAML)))[0].groups:
         for entry in options.policies:
             for parameter in entry.params:
                 if find_secrets([f"{parameter.key}={parameter.value}"]):

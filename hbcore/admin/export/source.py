@@ -14,6 +14,7 @@ from hbcore.config.load import read_config_file
 from hbcore.config.parsers import haresources
 from hbcore.config.syntax.lines import ProblemReport, iter_lines
 from hbcore.config.syntax.yaml_tree import compose_yaml, get_line
+from hbcore.file_text import decode_text
 from hbcore.model.config import ClusterConfig, GroupDef, Resource, SourceLocation
 
 HA_CF, HARESOURCES, HBCORE_YAML = FILE_NAMES
@@ -64,7 +65,7 @@ def load_source(path: Path) -> ExportSource:
     directory = (path.parent if path.is_file() else path).absolute()
     texts = {name: read_config_file(directory, name, []) or "" for name in FILE_NAMES}
     for name, data in read_committed_files(directory).items():
-        texts[name] = (data or b"").decode("utf-8", "surrogateescape")
+        texts[name] = decode_text(data)
     ha_text, resources_text, yaml_text = (texts[name] for name in FILE_NAMES)
     return ExportSource(
         config,

@@ -10,7 +10,7 @@ from contextlib import suppress
 from xml.etree.ElementTree import Element
 
 from hbcore.admin.change import cib as cib_change
-from hbcore.admin.change.ha_cf_change import decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.groups import file_editor
 from hbcore.api.errors import ControlError
@@ -23,6 +23,7 @@ from hbcore.config.exclusivity import classify_group
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.hbcore_yaml import POLICY_TIME_FIELDS
+from hbcore.file_text import encode_text
 from hbcore.model.config import SECOND, Resource
 from hbcore.pacemaker.cib import policies, primitives
 from hbcore.pacemaker.cib.attributes import SettingScope

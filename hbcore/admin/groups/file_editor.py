@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.file_change import plan_file_change
-from hbcore.admin.change.ha_cf_change import decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.admin.groups import checks, settings
 from hbcore.admin.groups.checks import CheckChanges, CheckData
@@ -39,6 +39,7 @@ from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax import address
+from hbcore.file_text import encode_text, replace_invalid
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents
 from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
 from hbcore.messages.coded_text import coded
@@ -93,9 +94,9 @@ class GroupFileEditor:
         files = group_edit.remove_unused_checks(self._original, self.files)
         after = {**self._before, **self._other_files, **dict.fromkeys(self._deleted_files)}
         if files.haresources != self._original.haresources:
-            after["haresources"] = encode_text(files.haresources)
+            after["haresources"] = encode_text(files.haresources, self._before["haresources"])
         if files.yaml != self._original.yaml:
-            after["hbcore.yaml"] = encode_text(files.yaml)
+            after["hbcore.yaml"] = encode_text(files.yaml, self._before.get("hbcore.yaml"))
         if self._assumed is None:
             return self._plan_files(after, try_checks=try_checks)
         question = self._assumed.build_question(after)
@@ -221,7 +222,7 @@ class GroupFileEditor:
         return GroupConfigInfo(
             preferred_node=lines[group].node,
             resources=[resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
-            note=encode_text(note).decode("utf-8", "replace"),
+            note=replace_invalid(note),
             title=options.title,
             relations={kind: " ".join(c.other for c in constraints if c.kind == kind) for kind in CONSTRAINT_KEYS},
             members=[self._describe_resource(item, options, data) for item in lines[group].resources],
@@ -357,7 +358,7 @@ class GroupFileEditor:
             self._deleted_files.add(LDIRECTORD_CF)  # the next load balancer would inherit its services
 
     def _list_nodes(self) -> list[str]:
-        return [node.word for node in ha_cf.parse((self._before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+        return [node.word for node in ha_cf.parse(decode_file(self._before))[0].nodes]
 
     def _resolve_node(self, query: str) -> str:
         return name_matching.resolve_name("node", query, nodes) if (nodes := self._list_nodes()) else query
@@ -390,7 +391,7 @@ class GroupFileEditor:
         """Replace ldirectord.cf. No health check notices a real server that lacks a new address, hence the warning."""
         if text == decode_file(self._before, LDIRECTORD_CF):
             return
-        self._other_files[LDIRECTORD_CF] = encode_text(text)
+        self._other_files[LDIRECTORD_CF] = encode_text(text, self._before.get(LDIRECTORD_CF))
         for ip in new_ips:
             warning = settings.make_finding("warning", "lvs-set-up-servers", ip=ip)
             self.notes.append(replace(warning, location=LDIRECTORD_CF))

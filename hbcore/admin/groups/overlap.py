@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from hbcore.admin.change.ha_cf_change import decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.check.outcomes import describe_outcome
 from hbcore.admin.groups.settings import make_finding
 from hbcore.api.errors import make_message
@@ -21,6 +21,7 @@ from hbcore.config.edit import group_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.exclusivity import is_known_non_exclusive
 from hbcore.config.load import parse_valid
+from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import Resource
 

@@ -11,7 +11,7 @@ import stat
 import time
 from collections.abc import Iterable, Sequence
 
-from hbcore.admin.change.ha_cf_change import compute_digest, encode_text
+from hbcore.admin.change.ha_cf_change import compute_digest
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
@@ -40,6 +40,7 @@ from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.edit import yaml_edit
 from hbcore.config.load import HBCORE_YAML, load_alert_targets
 from hbcore.config.parsers.alert_targets import URL
+from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.secret_files import write_secret
 from hbcore.messages import format_message
@@ -55,8 +56,8 @@ class _LocalYamlEditor(GroupFileEditor):
 
     def plan(self, *, try_checks: bool = False) -> ChangePlan:
         context = self._context
-        old = encode_text(self._original.yaml)
-        new = encode_text(self.yaml)
+        old = self._before.get(HBCORE_YAML) or b""
+        new = encode_text(self.yaml, old)
         path = context.config_dir / HBCORE_YAML
 
         def apply(on_progress: ProgressCallback) -> ApplyResult:
@@ -175,7 +176,7 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
 
 def _parse_url(data: bytes) -> tuple[str, str]:
     """Return a recipient's URL and its host. Raises ControlError, without repeating the URL, if it is invalid."""
-    url = data.decode("utf-8", "surrogateescape").strip()
+    url = decode_text(data).strip()
     if URL.fullmatch(url) is None:
         raise ControlError("alert-url-invalid")
     try:

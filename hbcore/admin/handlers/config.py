@@ -58,6 +58,7 @@ from hbcore.api.undo_id import CONFIG_PREFIX, decode_record
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
+from hbcore.file_text import decode_text, encode_text, replace_invalid
 from hbcore.host.storage.config_versions import (
     DISCARDED_SUFFIX,
     SHARED_FILES,
@@ -167,7 +168,7 @@ def _get_version(context: AdminContext, number: int) -> StoredVersion:
 
 
 def _mask_file(data: bytes) -> bytes:
-    return "\n".join(map(mask_config_line, data.decode("utf-8", "replace").split("\n"))).encode()
+    return encode_text("\n".join(map(mask_config_line, decode_text(data).split("\n"))), data)
 
 
 def _diff_files(old: FileContents, new: FileContents, old_suffix: str, new_suffix: str) -> dict[str, list[str]]:
@@ -365,7 +366,7 @@ def _plan_replacement(
 
 def _find_masked_lines(data: bytes) -> set[str]:
     """Return the lines in which a password reads as the mask, as in the output of `hbctl config show`."""
-    lines = data.decode("utf-8", "replace").splitlines()
+    lines = replace_invalid(decode_text(data)).splitlines()
     return {line for line in lines if MASK in line and mask_config_line(line.replace(MASK, "x")) == line}
 
 

@@ -17,6 +17,7 @@ from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.change.staging import check_files, choose_file_mode, is_private_file, problem_to_api, read_config_file
 from hbcore.admin.check import members
+from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
@@ -41,7 +42,8 @@ def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
     context.store.complete_pending()
     directory = context.config_dir
     files = {name: data for name in HOST_FILES if (data := read_config_file(directory / name)) is not None}
-    problems = list(run_preflight(directory, os.environ.get("HBCORE_NODE")).problems)
+    node = os.environ.get("HBCORE_NODE")
+    problems = enforce_new_refusals(run_preflight(directory, node, defers_refusals=True).problems, directory, node)
     accepted = context.store.read_accepted_ha_cf()
     if accepted and (problem := members.check_node_list(accepted, files.get("ha.cf"))):
         files["ha.cf"] = accepted

@@ -62,6 +62,7 @@ from hbcore.daemon.drivers.fencing import (
     resolve_secret_paths,
     run_fence_agent,
 )
+from hbcore.file_text import decode_text
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, FenceMethod
 from hbcore.model.watchdog import derive_watchdog_policy
@@ -232,7 +233,7 @@ def _build_device(request: AddFenceDevice, editor: GroupFileEditor, existing: Se
 
 
 def _decode_params(request: AddFenceDevice | RemoveFenceDevice | CheckNewFenceDevice) -> dict[str, str]:
-    params = {name: value.decode("utf-8", "surrogateescape") for name, value in request.params.items()}
+    params = {name: decode_text(value) for name, value in request.params.items()}
     for name, value in params.items():
         # A line break would start another option for the agent.
         if name == "agent" or not value.strip() or not (name + value).isprintable():

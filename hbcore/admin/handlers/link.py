@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from hbcore.admin.change.file_change import plan_file_change
-from hbcore.admin.change.ha_cf_change import apply_change, decode_file, encode_text
+from hbcore.admin.change.ha_cf_change import apply_change, decode_file
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
 from hbcore.admin.name_matching import resolve_name
@@ -16,6 +16,7 @@ from hbcore.api.requests.link import AddLink, RemoveLink
 from hbcore.api.schema.replication import ConfigFinding, DirectiveEdit, HaCfChange
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf_links import DEFAULT_PORT, MCAST_EXAMPLE
+from hbcore.file_text import encode_text
 from hbcore.host.net.procfs_net import PROC, list_local_addresses
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
@@ -79,7 +80,7 @@ def _plan_edits(
         raise ControlError("link-not-a-node", node=node, nodes=", ".join(config.nodes))
     change = HaCfChange(edits=edits)
     text = apply_change((), node, decode_file(before), change)
-    return plan_file_change(context, before, {**before, "ha.cf": encode_text(text)}, ha_cf=change)
+    return plan_file_change(context, before, {**before, "ha.cf": encode_text(text, before["ha.cf"])}, ha_cf=change)
 
 
 def _map_devices(request: AddLink | RemoveLink, config: ClusterConfig) -> dict[str, str]:

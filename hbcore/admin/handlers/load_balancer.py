@@ -10,6 +10,7 @@ from hbcore.admin.groups.settings import make_absence_note
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
 from hbcore.config.edit import ldirectord_edit
+from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage.config_versions import LDIRECTORD_CF
 
 
@@ -47,7 +48,7 @@ def _plan_edit(context: AdminContext, edit: Callable[[str], str]) -> ChangePlan:
     if (data := before[LDIRECTORD_CF]) is None:
         raise ControlError("lvs-no-file", path=path)
     try:
-        text = edit(data.decode("utf-8", "surrogateescape"))
+        text = edit(decode_text(data))
     except ldirectord_edit.LvsEditError as error:
         raise ControlError(error.code, path=path, **error.message_args) from None
-    return plan_file_change(context, before, {**before, LDIRECTORD_CF: text.encode("utf-8", "surrogateescape")})
+    return plan_file_change(context, before, {**before, LDIRECTORD_CF: encode_text(text, data)})

@@ -41,6 +41,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import load_config, parse_draft
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.syntax import values
+from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND
@@ -194,7 +195,7 @@ def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
 
 
 def _list_nodes(texts: FileContents) -> list[str]:
-    return [node.word for node in ha_cf.parse((texts["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+    return [node.word for node in ha_cf.parse(decode_file(texts))[0].nodes]
 
 
 def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
@@ -280,7 +281,7 @@ def _apply_edit(before: FileContents, edit: NodeEdit, *, witness: bool) -> FileC
         "haresources": node_edit.edit_haresources(decode_file(before, "haresources"), edit),
         "hbcore.yaml": node_edit.set_majority(yaml, enabled=False),
     }
-    encoded = {name: text.encode("utf-8", "surrogateescape") for name, text in edited.items() if text}
+    encoded = {name: encode_text(text, before.get(name)) for name, text in edited.items() if text}
     return {**before, **encoded}
 
 
@@ -302,7 +303,7 @@ def _plan_steps(before: FileContents, after: FileContents, edit: NodeEdit, rever
 
 def _enable_majority(texts: FileContents) -> FileContents:
     yaml = node_edit.set_majority(decode_file(texts, "hbcore.yaml"), enabled=True)
-    return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+    return {**texts, "hbcore.yaml": encode_text(yaml, texts.get("hbcore.yaml"))}
 
 
 def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
@@ -368,7 +369,7 @@ def _roll_back(context: AdminContext, majority_texts: FileContents) -> None:
     """Return to two-node mode after a failed attempt to add a third node."""
     _sleep_deadtime(context.config_dir)  # so that a lost node is declared down
     yaml = node_edit.set_majority(decode_file(majority_texts, "hbcore.yaml"), enabled=False)
-    before = {**majority_texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+    before = {**majority_texts, "hbcore.yaml": encode_text(yaml, majority_texts.get("hbcore.yaml"))}
     step = changeset.prepare(
         context.config_dir, context.store, context.read_files(), before, node_change=NodeEdit(), needs_quorum=False
     )

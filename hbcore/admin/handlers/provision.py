@@ -40,6 +40,7 @@ from hbcore.api.requests.provision import (
     SurveyHost,
 )
 from hbcore.api.schema.status import ClusterStatus
+from hbcore.file_text import encode_text
 from hbcore.host.net import procfs_net
 from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.services import (
@@ -165,6 +166,6 @@ def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -
             text = coded(problem.code, **dict(problem.args))
             raise ControlError("problem-at", location=problem.location.file, text=text)
     return KeepalivedFiles(
-        files={path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()},
+        files={path: encode_text(text) for path, text in texts.items()},
         has_default_user=is_local_user(DEFAULT_SCRIPT_USER),
     )

@@ -10,6 +10,7 @@ from hbcore.admin.keepalived.importer import KeepalivedFile, Twin
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.provision import ReadKeepalivedFiles
 from hbcore.config.syntax import values
+from hbcore.file_text import decode_text
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
@@ -52,6 +53,6 @@ def fetch_files(paths: Mapping[str, str], open_host: ChannelFactory) -> dict[str
                     found = channel.query(ReadKeepalivedFiles(path=remote["path"]))
                 except ControlError as error:
                     raise ControlError(error.code, coded("setup-on-node", node=node, text=error.coded)) from None
-            copies = {name: data.decode("utf-8", "surrogateescape") for name, data in found.files.items()}
+            copies = {name: decode_text(data) for name, data in found.files.items()}
             files[node] = KeepalivedFile(remote["path"], copies, found.has_default_user)
     return files

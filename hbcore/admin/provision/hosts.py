@@ -23,6 +23,7 @@ from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax import values
+from hbcore.file_text import decode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import is_shared_secret
@@ -88,7 +89,7 @@ class Host(Struct, frozen=True):
 
 
 def _read_keys(files: FileContents) -> Sequence[object]:
-    keyring = authkeys.parse((files.get("authkeys") or b"").decode("utf-8", "replace"))[0]
+    keyring = authkeys.parse(decode_text(files.get("authkeys")))[0]
     return keyring.keys if keyring else ()
 
 

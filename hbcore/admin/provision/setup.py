@@ -44,6 +44,7 @@ from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.config.load import HBCORE_YAML, parse_draft, parse_valid
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax import values
+from hbcore.file_text import decode_text, replace_invalid
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
@@ -194,7 +195,7 @@ def _list_outcomes(files: FileContents, owners: Mapping[str, str]) -> Iterator[M
 
 
 def _list_settings(data: bytes) -> list[str]:
-    lines = data.decode("utf-8", "replace").splitlines()
+    lines = replace_invalid(decode_text(data)).splitlines()
     return [
         f"  {sanitize_text(mask_config_line(line).expandtabs())}" for line in lines if line.partition("#")[0].strip()
     ]
@@ -287,7 +288,7 @@ def _is_as_requested(existing: FileContents, generated: FileContents, options: S
     """True if a configuration has the requested nodes and group, and every setting that the options give."""
     config = parse_draft(existing)
     wanted = parse_draft(generated)
-    profile = hbcore_yaml.parse((existing.get(HBCORE_YAML) or b"").decode("utf-8", "replace"))[0].profile
+    profile = hbcore_yaml.parse(decode_text(existing.get(HBCORE_YAML)))[0].profile
     group = _find_group(config, wanted.groups[0]) if wanted.groups else None
     return (
         (set(config.nodes), set(config.witnesses)) == (set(wanted.nodes), set(wanted.witnesses))

@@ -114,6 +114,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("watchdog",           "node",    "fence-device"),
     Cause("forced-quorum",      "cluster", "no-failover"),
     Cause("config-diverged",    "cluster", "no-failover",   command="config history"),
+    Cause("config-refused",     "cluster", "as-before",     command="config check"),
     Cause("config",             "cluster", "later"),
     Cause("membership",         "cluster", "no-failover"),
     Cause("secret",             "cluster", "later"),
@@ -265,6 +266,7 @@ ALARMS: dict[str, AlarmKind] = {
     "pcmk-gap-node":                AlarmKind("fence-device", "warning", "", LATER, "contact"),
     # Configuration. Those without a delay are expected during a change.
     "alarm-config-diverged":        AlarmKind("config-diverged", "critical", "diverged", SOON),
+    "alarm-config-refused":         AlarmKind("config-refused", "critical", "host", SOON),
     "alarm-config-lost":            AlarmKind("config", "warning", "host", LATER),
     "alarm-members-edited":         AlarmKind("config", "warning", "host", LATER),
     "alarm-config-unloaded":        AlarmKind("config", "warning", "host", LATER),

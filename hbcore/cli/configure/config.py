@@ -37,6 +37,7 @@ from hbcore.cli.command import (
 )
 from hbcore.cli.configure import config_directory
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
+from hbcore.file_text import decode_text, replace_invalid
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
 
@@ -70,7 +71,7 @@ def _finding_to_json(finding: ConfigFinding) -> dict[str, object]:
 @config_option
 def show(invocation: Invocation, version: int | None) -> int:
     result = run_query(invocation, ShowConfig(version=version))
-    texts = {name: data.decode("utf-8", "replace") for name, data in result.files.items()}
+    texts = {name: replace_invalid(decode_text(data)) for name, data in result.files.items()}
     if invocation.json:
         print_json({"version": result.version, "files": texts})
     else:

@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from hbcore.config.syntax.yaml_tree import is_null
+from hbcore.config.syntax.yaml_tree import is_null, mask_invalid
 
 EMPTY_DOCUMENT = "schema: 1\n"
 _PLAIN_KEY = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:/@+~=-]*(?<!:)")
@@ -194,7 +194,7 @@ def _find_scalars(text: str, path: KeyPath) -> list[yaml.ScalarNode]:
 
 @functools.lru_cache(maxsize=2)  # every lookup needs the tree, and none modifies it
 def _parse_root(text: str) -> yaml.Node | None:
-    return yaml.compose(text, Loader=yaml.SafeLoader)
+    return yaml.compose(mask_invalid(text), Loader=yaml.SafeLoader)
 
 
 def _walk_path(root: yaml.Node, path: KeyPath) -> list[yaml.Node]:
@@ -219,7 +219,7 @@ def _find_key_column(root: yaml.Node, path: KeyPath) -> int:
 
 def _find_dash(text: str, item: yaml.Node) -> tuple[int, int]:
     """Return the index and the column of the dash that starts an item of a block list."""
-    tokens = yaml.scan(text, Loader=yaml.SafeLoader)
+    tokens = yaml.scan(mask_invalid(text), Loader=yaml.SafeLoader)
     dashes = [token.start_mark for token in tokens if isinstance(token, yaml.BlockEntryToken)]
     return max((mark.index, mark.column) for mark in dashes if mark.index < item.start_mark.index)
 

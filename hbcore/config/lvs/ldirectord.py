@@ -28,6 +28,7 @@ from hbcore.config.lvs.model import (
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
 from hbcore.config.syntax.values import ParseFailure, make_failure
+from hbcore.file_text import encode_text
 from hbcore.model.config import Problem
 
 MAX_RANGE_SERVERS = 1024  # the most real servers in one FIRST->LAST range
@@ -105,7 +106,7 @@ def _parse_pattern(word: str) -> str | ParseFailure:
     import regex  # slow to load, and every edit imports this module
 
     try:
-        regex.compile(word.encode("utf-8", "surrogateescape"))
+        regex.compile(encode_text(word))
     except (regex.error, OverflowError, RecursionError) as error:
         return make_failure("lvs-pattern", value=word, reason=str(error))
     return word

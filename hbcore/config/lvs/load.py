@@ -7,6 +7,7 @@ from pathlib import Path
 from hbcore.config.load import LDIRECTORD_CF, read_config_file
 from hbcore.config.lvs import ipvsadm, ldirectord
 from hbcore.config.lvs.model import DirectorConfig
+from hbcore.file_text import decode_text
 from hbcore.model.config import Problem
 
 
@@ -20,7 +21,7 @@ def load(directory: Path, name: str) -> tuple[DirectorConfig, tuple[Problem, ...
 
 def parse_committed(data: bytes) -> tuple[DirectorConfig, tuple[Problem, ...]]:
     """Parse the ldirectord.cf of a stored version."""
-    return parse(data.decode("utf-8", "surrogateescape"), LDIRECTORD_CF)
+    return parse(decode_text(data), LDIRECTORD_CF)
 
 
 def parse(text: str, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:

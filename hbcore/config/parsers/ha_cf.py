@@ -22,6 +22,7 @@ from hbcore.config.parsers.ha_cf_links import split_values
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ConfigLine, LocatedWord, ProblemReport, find_closest, iter_lines
 from hbcore.config.syntax.values import ParseFailure
+from hbcore.file_text import decode_text
 from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
 
 MAX_RESPAWN_PROGRAMS = 16
@@ -335,4 +336,4 @@ def _parse_cluster_name(word: str) -> str | ParseFailure:
 
 def list_nodes(data: bytes | None) -> list[str]:
     """Return the sorted names of the nodes in the contents of ha.cf."""
-    return sorted(node.word for node in parse((data or b"").decode("utf-8", "surrogateescape"))[0].nodes)
+    return sorted(node.word for node in parse(decode_text(data))[0].nodes)

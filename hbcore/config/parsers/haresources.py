@@ -226,6 +226,9 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
 def _warn_about_ignored_parts(word: ResourceToken, resource: Resource, report: ProblemReport) -> None:
     """Report the parts of a valid resource that heartbeat accepted too, but that are probably mistakes."""
     if resource.address is None:
+        if any(re.search(r"""^(\w+=)?["'`]|["'`]$""", arg) for arg in resource.args):
+            unquoted = re.sub("[\"'`]", "", word.text)
+            report.refuse(word.line, "quotes", value=mask_secrets(word.text), suggestion=mask_secrets(unquoted))
         if "" in word.text.split("::"):
             report.warning(word.line, "args-empty-ignored", value=mask_secrets(word.text))
         return

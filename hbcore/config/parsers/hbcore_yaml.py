@@ -53,6 +53,7 @@ from hbcore.config.syntax.values import (
     parse_int,
     parse_node_name,
 )
+from hbcore.config.syntax.yaml_misreads import prefer_causes
 from hbcore.config.syntax.yaml_tree import (
     compose_yaml,
     get_key_line,
@@ -202,7 +203,7 @@ def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Probl
         parsed = _parse_root(root, report)
     elif not report.has_errors:  # the file has only whitespace and comments
         report.error(0, "yaml-no-schema", schema=SCHEMA_VERSION)
-    return parsed, report.finish()
+    return parsed, prefer_causes(report.finish())
 
 
 def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:

@@ -16,6 +16,7 @@ from msgspec import Struct, field
 from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
+from hbcore.pasted_text import NOT_UTF8, find_pasted, is_free_text
 from hbcore.redact import mask_config_line
 
 MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, which are errors here
@@ -33,16 +34,21 @@ class LocatedWord(Struct, frozen=True):
 class ProblemReport(Struct):
     """A collector for the problems of one file.
 
-    `error`, `warning` and `note` take a line number (0 for the whole file), a message code and the message's arguments.
-    Problems beyond `MAX_PROBLEMS` are only counted, in `dropped`.
+    `error`, `refuse`, `warning` and `note` take a line number (0 for the whole file), a message code and the message's
+    arguments. Problems beyond `MAX_PROBLEMS` are only counted, in `dropped`.
     """
 
     file: str
     problems: list[Problem] = field(default_factory=list)
     dropped: int = 0
+    _refused: int = 0
 
     def error(self, line: int, code: str, /, **args: object) -> None:
         self._add(line, Severity.ERROR, code, args)
+
+    def refuse(self, line: int, code: str, /, **args: object) -> None:
+        """Report something that an earlier release accepted. The caller must go on to read it as that release did."""
+        self._add(line, Severity.WARNING, code, args, is_refusal=True)
 
     def warning(self, line: int, code: str, /, **args: object) -> None:
         self._add(line, Severity.WARNING, code, args)
@@ -63,12 +69,16 @@ class ProblemReport(Struct):
             return (*sorted(self.problems, key=lambda p: p.location.line), overflow)
         return tuple(sorted(self.problems, key=lambda p: p.location.line))
 
-    def _add(self, line: int, severity: Severity, code: str, args: dict[str, object]) -> None:
-        if len(self.problems) >= MAX_PROBLEMS:
-            self.dropped += 1
+    def _add(
+        self, line: int, severity: Severity, code: str, args: dict[str, object], *, is_refusal: bool = False
+    ) -> None:
+        # Refusals have a limit of their own, because the error for an overflow would keep a node from starting.
+        if (self._refused if is_refusal else len(self.problems) - self._refused) >= MAX_PROBLEMS:
+            self.dropped += not is_refusal
             return
+        self._refused += is_refusal
         safe_args = tuple((key, shorten(mask_config_line(str(value)))) for key, value in args.items())
-        self.problems.append(Problem(SourceLocation(self.file, line), severity, code, safe_args))
+        self.problems.append(Problem(SourceLocation(self.file, line), severity, code, safe_args, is_refusal))
 
 
 class ConfigLine(Struct, frozen=True):
@@ -112,11 +122,8 @@ def iter_lines(
         inline_comments: `#` starts a comment anywhere (ha.cf, haresources). If False, it does so only as the first
             non-blank character (authkeys, where it may be part of a key).
         secret: Lines may contain keys, so problems must not quote them.
-        quoted: Text between double quotes is taken literally (ldirectord.cf).
+        quoted: Text between double quotes may contain `#` and backslashes (ldirectord.cf).
     """
-    if text.startswith("\ufeff"):
-        report.error(1, "byte-order-mark")
-        text = text[1:]
     for number, raw in enumerate(text.split("\n"), 1):
         if raw.endswith("\r"):
             raw = raw[:-1]
@@ -125,12 +132,13 @@ def iter_lines(
             yield ConfigLine(number, "", raw, invalid=True)
             continue
         body, mark, comment = _split_comment(raw, inline_comments, quoted)
-        if any(paste_artifacts.is_invalid_utf8(c) for c in comment):
-            report.warning(number, "not-utf8-comment")
         if artifact := paste_artifacts.find_artifact(raw, inline_comments=inline_comments, quoted=quoted):
             _report_artifact(artifact, number, report, secret=secret)
             yield ConfigLine(number, "", raw, invalid=True)
             continue
+        option = body.partition("=")[0].strip(BLANKS)
+        if quoted and not is_free_text(option) and (pasted := find_pasted(body)) and pasted.code != NOT_UTF8:
+            report.refuse(number, "pasted-value", option=option, **pasted.args)
         yield ConfigLine(number, body.strip(BLANKS), raw, comment if mark else None)
 
 

@@ -1,31 +1,22 @@
 """Detect and correct damage in text that was pasted from a web page, word processor or chat.
 
-Artifacts include typographic, invisible and look-alike characters, comment markers from other languages, and Markdown
-and HTML escapes. Only the first artifact of a line is reported, but the suggested correction removes all of them.
+Artifacts include the characters of `hbcore.pasted_text`, comment markers from other languages, and Markdown and HTML
+escapes. Only the first artifact of a line is reported, but the suggested correction removes all of them.
 """
 
 from __future__ import annotations
 
 import re
-import unicodedata
 
 from msgspec import Struct
+
+from hbcore.file_text import find_invalid
+from hbcore.pasted_text import NOT_UTF8, match_pasted
 
 BLANKS = " \t\f\r"  # heartbeat's whitespace within a line; do not use str.split(), which accepts more
 # Comment markers from other languages and from annotated examples. The trailing ones are also detected after a value.
 FOREIGN_COMMENT_MARKS = ("\\\\", "//", "/*", "<!--", "<==", "<--", "--", ";", "%", "REM ", "rem ")
 TRAILING_COMMENT_MARKS = ("\\\\", "//", "/*", "<!--", "<==", "<--")
-# These have no meaning in any of the file formats.
-TYPOGRAPHIC_QUOTES = "\u2018\u2019\u201a\u201b\u2032\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb"
-ASCII_EQUIVALENTS = str.maketrans(
-    {
-        **dict.fromkeys(TYPOGRAPHIC_QUOTES, ""),
-        "\u2010": "-", "\u2011": "-", "\u2012": "-", "\u2013": "-", "\u2014": "-", "\u2015": "-", "\u2212": "-",
-        "\u3002": ".", "\u3001": ",", "\u2044": "/", "\u2215": "/", "\u2236": ":",
-    }
-)  # fmt: skip
-# Cyrillic letters that look like Latin ones. Next to an ASCII letter or digit, they are treated as typos.
-HOMOGLYPHS = str.maketrans("асеорхуіјѕАВСЕНКМОРТХ", "aceopxyijsABCEHKMOPTX")
 _PLAIN_LINE = re.compile(r"(?!rem )[a-z](?:[\w.:=, \t-]|/(?!/))*", re.ASCII)  # cannot contain an artifact
 _HTML_ENTITY = re.compile(r"&(?:amp|lt|gt|nbsp|quot|apos|#[0-9]{1,5});")
 _MARKDOWN_ESCAPED = "_*-.[](){}<>~`!|+#"  # characters that Markdown escapes with a backslash
@@ -68,17 +59,12 @@ def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = Fals
     for _ in range(_MAX_PASSES):
         line, artifact = _fix_line(line, inline_comments, quoted)
         first = first or artifact
-        if artifact is None or artifact[0] == "not-utf8-column":
+        if artifact is None or artifact[0] == NOT_UTF8:
             break
     if first is None:
         return None
     code, column, args = first
-    return PasteArtifact(code, column, args, "" if code == "not-utf8-column" else _truncate_comment(line).strip(BLANKS))
-
-
-def is_invalid_utf8(char: str) -> bool:
-    """True if `char` is a lone surrogate, which errors="surrogateescape" produces for a non-UTF-8 byte."""
-    return "\ud800" <= char <= "\udfff"
+    return PasteArtifact(code, column, args, "" if code == NOT_UTF8 else _truncate_comment(line).strip(BLANKS))
 
 
 def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple[str, int, dict[str, str]] | None]:
@@ -124,8 +110,8 @@ def _match_artifact(
 ) -> tuple[str, int, str, dict[str, str]] | None:
     """Return the artifact that starts at `index` as (code, length, replacement, args), or None."""
     char = raw[index]
-    if is_invalid_utf8(char):
-        return "not-utf8-column", 1, "", {}
+    if find_invalid(char) == 0:
+        return NOT_UTF8, 1, "", {}
     if not inline_comments and seen_word:  # this may be a key, which can contain any printable character
         return None if " " <= char <= "~" or char in BLANKS else ("non-ascii-character", 1, "", {})
     if raw.startswith("\\#", index):
@@ -145,27 +131,9 @@ def _match_artifact(
 
         unescaped = html.unescape(entity[0]).replace("\u00a0", " ")
         return "html-entity", len(entity[0]), unescaped.translate(dict.fromkeys(map(ord, "\"'"))), {"char": entity[0]}
-    return _match_special_character(raw, index)
-
-
-def _match_special_character(raw: str, index: int) -> tuple[str, int, str, dict[str, str]] | None:
-    char = raw[index]
-    if " " <= char <= "~" or char in BLANKS[:-1]:
+    if (pasted := match_pasted(raw, index)) is None:
         return None
-    category = unicodedata.category(char)
-    args = {"name": unicodedata.name(char, "control character").lower(), "number": f"U+{ord(char):04X}"}
-    if category in ("Zs", "Zl", "Zp"):
-        return "non-ascii-space", 1, " ", args
-    normalized = unicodedata.normalize("NFKC", char.translate(ASCII_EQUIVALENTS))
-    if normalized != char and normalized.isascii() and (normalized.isprintable() or not normalized):
-        return "non-ascii-character", 1, normalized, {**args, "char": char}
-    if category in ("Cc", "Cf", "Cn", "Co"):
-        return "invisible-character", 1, "", args
-    latin = char.translate(HOMOGLYPHS)
-    neighbors = raw[max(0, index - 1) : index] + raw[index + 1 : index + 2]
-    if latin != char and any(c.isascii() and c.isalnum() for c in neighbors):
-        return "lookalike", 1, latin, {**args, "char": char, "latin": latin}
-    return None
+    return pasted.code, 1, pasted.replacement, {**pasted.args, "char": char, "latin": pasted.replacement}
 
 
 def _truncate_comment(line: str) -> str:

@@ -6,16 +6,18 @@ and invalid choices. Each invalid entry is reported once and omitted. Aliases ar
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Any
 
 import yaml
 
+from hbcore.config.syntax import yaml_misreads
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.config.syntax.paste_artifacts import is_invalid_utf8
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS, ParseFailure, make_failure, parse_duration
 
 MAX_DEPTH = 20
+_INVALID_TAIL = re.compile("[\ud800-\udfff].*")
 # Only YAML treats these as line breaks, so they would shift the reported line numbers.
 YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
 # What to suggest when a choice, such as `guard`, is written as a boolean.
@@ -34,9 +36,16 @@ class _UnsupportedSyntaxError(yaml.MarkedYAMLError):
 
 
 class _RestrictedLoader(yaml.SafeLoader):
-    """A loader that raises `_UnsupportedSyntaxError` before it composes the offending node."""
+    """A loader that raises `_UnsupportedSyntaxError` before it composes the offending node.
 
-    _depth = 0
+    Attributes:
+        prefixes: The `!` or `&` that precedes a node. The node itself keeps no trace of either.
+    """
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self.prefixes: dict[yaml.Node, str] = {}
+        self._depth = 0
 
     def get_event(self) -> Any:
         event = super().get_event()  # type: ignore[no-untyped-call]
@@ -48,13 +57,24 @@ class _RestrictedLoader(yaml.SafeLoader):
             raise _UnsupportedSyntaxError(problem_mark=event.start_mark)
         return event
 
+    def compose_node(self, parent: Any, index: Any) -> Any:
+        event = self.peek_event()  # type: ignore[no-untyped-call]
+        node = super().compose_node(parent, index)
+        if node is not None and (event.tag or event.anchor):
+            self.prefixes[node] = "!" if event.tag else "&"
+        return node
+
+
+def mask_invalid(text: str) -> str:
+    """Return text that PyYAML accepts despite a comment in another encoding. Every character keeps its index."""
+    # Later bytes of that comment may happen to be UTF-8, and even stand for a line break.
+    return _INVALID_TAIL.sub(lambda tail: re.sub(r"[^\x00-\x7f]", "\ufffd", tail[0]), text)
+
 
 def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
     """Return the root node of `text`, or None if the document is empty or an error was reported."""
-    for number, line in enumerate(text.split("\n"), 1):
-        if any(is_invalid_utf8(c) for c in line):
-            report.error(number, "not-utf8")
-            return None
+    masked = mask_invalid(text)
+    for number, line in enumerate(masked.split("\n"), 1):
         content = line.removesuffix("\r")
         if column := next((n for n, c in enumerate(content, 1) if c in YAML_ONLY_LINE_BREAKS), 0):
             corrected = f"`{content.translate(dict.fromkeys(map(ord, YAML_ONLY_LINE_BREAKS)))}`"
@@ -64,17 +84,23 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
             )
             return None
     try:
-        return yaml.compose(text, Loader=_RestrictedLoader)
+        loader = _RestrictedLoader(masked)
+        root = loader.get_single_node()
     except _UnsupportedSyntaxError as error:
         report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax")
     except yaml.MarkedYAMLError as error:
-        _report_syntax_error(error, report)
+        if not yaml_misreads.explain_syntax_error(text, error, report):
+            _report_syntax_error(error, report)
     except yaml.reader.ReaderError as error:
         report.error(
             text.count("\n", 0, error.position) + 1, "yaml-character", number=f"U+{_to_code_point(error.character):04X}"
         )
     except (yaml.YAMLError, RecursionError, ValueError) as error:
         report.error(0, "yaml-syntax", reason=type(error).__name__)
+    else:
+        if root is not None:
+            yaml_misreads.check_tree(text, root, loader.prefixes, report)
+        return None if report.has_errors else root
     return None
 
 

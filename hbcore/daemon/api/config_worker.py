@@ -28,7 +28,7 @@ from hbcore.api.schema.replication import (
 )
 from hbcore.host.process.fork_client import ForkClient
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
 from hbcore.model.config_sync import SyncStep
 
 DIVERGED_CODE = "config-diverged"
@@ -48,12 +48,14 @@ class SyncRequest(msgspec.Struct, frozen=True):
         step: The step to take first, if any.
         load: Return the configuration even if its version is `running`, because ha.cf may have changed.
         loaded_digest: The `LoadedFiles.digest` with which the daemon has started.
+        has_refusals: The running configuration had refusals when it was last checked.
     """
 
     running: ConfigVersion
     step: SyncStep | None = None
     load: bool = False
     loaded_digest: str = ""
+    has_refusals: bool = False
 
 
 class EditedFiles(msgspec.Struct, frozen=True):
@@ -76,7 +78,7 @@ class SyncResult(msgspec.Struct, frozen=True):
     """The reply to a `SyncRequest`. `config` is the committed version, if the daemon has to load it.
 
     `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting. `members_error` is
-    set if hbcored ignores that file because of its node list.
+    set if hbcored ignores that file because of its node list. `refusals` are those of the committed version.
     """
 
     config: ClusterConfig | None = None
@@ -84,6 +86,7 @@ class SyncResult(msgspec.Struct, frozen=True):
     failure: Message | None = None
     ha_cf_error: Message | None = None
     members_error: Message | None = None
+    refusals: tuple[Problem, ...] = ()
 
 
 def store_prepared(store: VersionStore, version: ConfigVersionInfo) -> None:

@@ -27,6 +27,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import asdict, replace
 
+from hbcore.file_text import decode_text
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import derive_lineage, is_ancestor
@@ -537,7 +538,7 @@ def choose_new_file_mode(config_dir: Path, data: bytes) -> int:
     Only root needs the file, but other users' `hbctl config show` reads it too. It is therefore world-readable, unless
     it contains a password or the administrator has restricted another configuration file.
     """
-    has_password = any(mask_config_line(line) != line for line in data.decode(errors="replace").splitlines())
+    has_password = any(mask_config_line(line) != line for line in decode_text(data).splitlines())
     paths = (config_dir / name for name in VERSIONED_FILES)
     is_restricted = any(path.exists() and not path.stat().st_mode & stat.S_IROTH for path in paths)
     return 0o600 if has_password or is_restricted else 0o644

@@ -1,4 +1,4 @@
-"""Record which edited files hbcored has loaded as a proposal. The record is in the runtime directory."""
+"""Record what hbcored has found in the files that it has loaded. The records are in the runtime directory."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from pathlib import Path
 import msgspec
 
 from hbcore.host.storage import atomic_file
+from hbcore.model.config import Problem
 
 _FILE = "loaded-files.json"
+_REFUSALS_FILE = "refusals.json"
 
 
 class LoadedFiles(msgspec.Struct, frozen=True):
@@ -36,3 +38,19 @@ def write(runtime_dir: Path, loaded: LoadedFiles) -> None:
         (runtime_dir / _FILE).unlink(missing_ok=True)
     else:
         atomic_file.write_bytes(runtime_dir / _FILE, msgspec.json.encode(loaded))
+
+
+def read_refusals(runtime_dir: Path) -> tuple[Problem, ...]:
+    """Return the refusals of the running configuration, so that a new daemon need not check the files again."""
+    try:
+        return msgspec.json.decode((runtime_dir / _REFUSALS_FILE).read_bytes(), type=tuple[Problem, ...])
+    except (OSError, *atomic_file.DECODE_ERRORS):
+        return ()
+
+
+def write_refusals(runtime_dir: Path, refusals: tuple[Problem, ...]) -> None:
+    """Replace the record. Raises OSError."""
+    if refusals:
+        atomic_file.write_bytes(runtime_dir / _REFUSALS_FILE, msgspec.json.encode(refusals))
+    else:
+        (runtime_dir / _REFUSALS_FILE).unlink(missing_ok=True)

@@ -14,6 +14,7 @@ import stat
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from hbcore.file_text import decode_text, find_invalid
 from hbcore.host.storage import atomic_file
 from hbcore.redact import KNOWN_SECRETS, find_secrets
 
@@ -40,11 +41,10 @@ def read_secret(path: Path, *, allow_readable: bool = False) -> str:
             raise PermissionError(errno.EPERM, "writable by other users: run chmod 600", str(path))
         if mode & 0o077 and not allow_readable:
             raise PermissionError(errno.EPERM, "readable by other users: run chmod 600", str(path))
-        line = file.readline(MAX_SECRET_BYTES + 2).rstrip(b"\r\n")
-    if not line:  # such as while the file is being rewritten
+        secret = decode_text(file.readline(2 * MAX_SECRET_BYTES)).rstrip("\r\n")
+    if not secret:  # such as while the file is being rewritten
         raise OSError(errno.ENODATA, "its first line is empty", str(path))
-    secret = line.decode("utf-8", "ignore")
-    if len(line) > MAX_SECRET_BYTES or "\0" in secret or secret.encode() != line:
+    if "\0" in secret or find_invalid(secret) >= 0 or len(secret.encode()) > MAX_SECRET_BYTES:
         raise OSError(errno.EINVAL, f"not a line of UTF-8 text of at most {MAX_SECRET_BYTES} bytes", str(path))
     KNOWN_SECRETS.add(secret)
     return secret

@@ -6,11 +6,9 @@ The codes come from `hbcore.config` and `hbcore.admin.check`. The file name and 
 from hbcore.messages.plural import Plural
 
 SYNTAX = {
-    "byte-order-mark": "the file starts with a byte order mark: save it as UTF-8 without BOM",
     "utf16": "the file is encoded as UTF-16: save it as UTF-8",
     "not-utf8": "invalid UTF-8: save the file as UTF-8, or retype the line in ASCII",
     "not-utf8-column": "invalid UTF-8 in column {column}: save the file as UTF-8, or retype the line in ASCII",
-    "not-utf8-comment": "invalid UTF-8 in a comment (ignored): save the file as UTF-8",
     "comment-truncates-value": "{value} is truncated because # always starts a comment and cannot be part of a value: "
     "put a space before #",
     "config-line-too-long": "the line is longer than {limit} bytes: shorten it",
@@ -34,6 +32,9 @@ SYNTAX = {
     "invisible-character": "invisible {name} ({number}) in column {column}: change the line to {suggestion}",
     "non-ascii-in-secret": "the character in column {column} is not printable ASCII (not shown, as it may be part of "
     "a key): retype the line",
+    "pasted-value": "{option} contains {number} ({name}), which was probably pasted: retype it in ASCII. Put a "
+    "sentence in another script between straight quotes",
+    "pasted-column": "{number} ({name}) in column {column} was probably pasted: retype it in ASCII",
     "quotes": "quotes are not supported and would become part of the value {value}: use {suggestion}",
 }
 
@@ -457,6 +458,11 @@ YAML = {
     "yaml-syntax": "invalid YAML ({reason}): see docs/reference/hbcore.yaml.md for examples",
     "yaml-character": "character {number} is not allowed in YAML: remove it",
     "yaml-unsupported-syntax": "anchors, aliases and deep nesting are not supported: specify the value directly",
+    "yaml-tag": "YAML drops the word that starts with ! in {option}: remove it, or quote the value. To negate a "
+    "command, write `sh -c '! COMMAND'`",
+    "yaml-anchor": "YAML drops the word that starts with & in {option}: remove it, or quote the value",
+    "yaml-joined-line": "this line is read as part of {option}: indent it like the entry above, and put a space "
+    "after its colon",
     "yaml-no-schema": "the schema version is missing: add `schema: {schema}` as the first line",
     "yaml-schema": "unsupported schema version: use `schema: {schema}`, or upgrade hbtui",
     "yaml-not-mapping": "{section} must be a mapping of `key: value` entries: see docs/reference/hbcore.yaml.md",

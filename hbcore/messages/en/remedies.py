@@ -58,6 +58,7 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-watchdog": "Make {device} available to hbcored on {node}",
     "remedy-alarm-restart-would-fail": "Reinstall hbtui on {node}, then run `hbctl system reload`",
     "remedy-alarm-hostname-changed": "Run `hostnamectl set-hostname {node}`",
+    "remedy-alarm-config-refused": "Correct each error that `hbctl config check` lists, then run `hbctl config apply`",
     "remedy-alarm-ha-cf-invalid": "Correct ha.cf on {node}",
     "remedy-alarm-unit-helper": "Add BindsTo={unit} and After={unit} with `systemctl edit {helper}` on {node}",
     "remedy-alarm-unit-enabled": "Run `systemctl disable {unit}` on {node}",

@@ -19,7 +19,7 @@ import pytest
 from hbcore import __version__
 from hbcore.engine.policy.fence_causes import FenceCause
 from tests.support.cluster.database import PAIR, DatabaseCluster
-from tests.support.cluster.harness import Cluster
+from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
     alarms,
@@ -148,6 +148,60 @@ def test_upgrade_of_a_pair_neither_restarts_the_database_nor_fences(order: tuple
         assert len(set(c.ledger.records())) == 1 and c.sole_writer() == "node1"
         codes = {code for node in order for code in event_codes(c, node)}
         assert not codes & {"peer-lost", "group-stopping", *FenceCause}
+
+
+def test_configuration_that_is_now_refused_boots_with_an_alarm_until_it_is_corrected() -> None:
+    nodes = THREE[:2]
+    # The baseline drops both marks, so it runs `test -e /etc` as the check.
+    yaml = f"schema: 1\nprofile: &p vm\nchecks:\n  up:\n    run: ! test -e /etc\ngroups:\n  {VIP}: {{checks: [up]}}\n"
+
+    def list_refused() -> list[str]:
+        found = (alarm for node in nodes for alarm in c.status(node)["alarms"])
+        return [f"{alarm['severity']} {alarm['text']}" for alarm in found if alarm["code"] == "alarm-config-refused"]
+
+    def run(line: str) -> None:
+        result = c.hbctl("node1", *line.split(), "--yes")
+        assert result.code == 0, result
+
+    with installed(nodes) as releases, Cluster(nodes=nodes, command=releases.command) as c:
+        for node in nodes:
+            write_file(c.directory(node, "config") / "ha.cf", HA_CF.replace(" node3", ""))
+            write_file(c.directory(node, "config") / "haresources", f"node1 {VIP}/24/eth0 httpd\n")
+            write_file(c.directory(node, "config") / "hbcore.yaml", yaml)
+        c.start()
+        c.wait_served(by="node1", timeout=40)
+        started_at = time.monotonic()
+        for node in reversed(nodes):
+            releases.install(node, former=False)
+            c.kill(node, "pulse", "USR2")
+            wait_event(c, node, "daemon-reloaded", timeout=20)
+            until(lambda: not any("alarm-config" in alarms(c, name) for name in nodes))  # the digests agree
+        until(lambda: len(list_refused()) == 2)
+        assert_nothing_lost(c.report(started_at))
+
+        for node in nodes:
+            c.power_off(node)
+        for node in nodes:
+            c.power_on(node)
+        c.wait_served(by="node1", timeout=40)
+        assert [text.startswith("critical") and "hbcore.yaml:2" in text for text in list_refused()] == [True, True]
+        assert c.hbctl("node1", "health").code == 2
+        for line in (f"group move {VIP} node2", f"group stop {VIP}", f"group start {VIP}", "standby node1"):
+            run(line)
+        for line in ("online node1", "config set grace 20", "system reload"):
+            run(line)
+
+        file = c.directory("node1", "config") / "hbcore.yaml"
+        write_file(file, file.read_text().replace("schema: 1", "schema: &s 1"))
+        refused = c.hbctl("node1", "config", "apply", "--yes")
+        assert refused.code == 1 and "& in schema" in refused.out + refused.err
+        write_file(file, file.read_text().replace("&s ", "").replace("&p ", ""))
+        run("config apply")
+        until(lambda: [text.count("hbcore.yaml:5") for text in list_refused()] == [1, 1])
+        write_file(file, file.read_text().replace("! test", "test"))
+        run("config apply")
+        until(lambda: not list_refused())
+        c.wait_served()
 
 
 def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releases: Releases) -> None:

@@ -261,7 +261,6 @@ HA_CF = [
     _replace("ha.cf", 7, "n\u043ede node1", "column 2 looks like o but is a different letter", "a Cyrillic letter"),
     _replace("ha.cf", 7, "node node1 \\", "join the lines", "a backslash at the end in ha.cf"),
     _append("ha.cf", "crm maybe", "crm cannot be maybe", "a way of crm that is none"),
-    _file("ha.cf", "\ufeff" + BASE["ha.cf"], "byte order mark", "a byte order mark", at_line=1),
     _replace("ha.cf", 1, "logfile /var/log/" + "x" * 6000, "shorten it", "a line without end"),
 ]  # fmt: skip
 

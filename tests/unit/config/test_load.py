@@ -122,7 +122,7 @@ def test_utf16_is_rejected_but_gbk_comments_and_crlf_are_accepted(directory: Pat
     gbk = BASE["ha.cf"] + "# 心跳\n"
     (directory / "ha.cf").write_bytes(gbk.encode("gbk"))
     loaded = load_config(directory)
-    assert [(p.location.line, p.code) for p in loaded.problems] == [(10, "not-utf8-comment")]
+    assert not loaded.problems
     assert loaded.config is not None
     (directory / "ha.cf").write_bytes(BASE["ha.cf"].replace("\n", "\r\n").encode())
     assert load_config(directory).config == loaded.config

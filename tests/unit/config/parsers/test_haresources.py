@@ -336,7 +336,7 @@ def test_peer_link_address_is_rejected_as_a_vip() -> None:
         ("schema: 1\ngroups: {a: &x {exclusive: true}, b: *x}\n", 2, "yaml-unsupported-syntax"),
         ("schema: 1\ngroups: " + "[" * 5000 + "\n", 2, "yaml-unsupported-syntax"),
         ("schema: 1\n# b\x00d\n", 2, "yaml-character"),
-        ("schema: 1\n# b\udcf6d\n", 2, "not-utf8"),
+        ("schema: 1\nguard: b\udcf6d\n", 2, "not-utf8"),
         ("schema: 1\ngroups:\n  ? [a]\n  : {exclusive: true}\n", 3, "yaml-key-not-string"),
     ],
 )
@@ -346,5 +346,6 @@ def test_invalid_yaml_is_reported_with_line_and_code(yaml: str, line: int, code:
 
 def test_yaml_tags_do_not_construct_python_objects() -> None:
     assert codes("node1 10.0.0.1 httpd\n", yaml="schema: !!python/object/apply:os.getpid []\n") == [
-        ("hbcore.yaml", 1, "yaml-schema")
+        ("hbcore.yaml", 1, "yaml-tag"),
+        ("hbcore.yaml", 1, "yaml-schema"),
     ]
