@@ -227,6 +227,8 @@ def _find_resource_obstacle(state: EngineState, group: Group, now_ns: int) -> st
         return Blocker.AFTER
     if group.environment.problem in (Blocker.HOST_NOT_INSPECTED, DISK_LOCKED):  # an edit may have added a disk
         return group.environment.problem
+    if eligibility.awaits_network(group):
+        return group.environment.problem
     return _find_exclusion_blocker(state, group, now_ns)
 
 
@@ -466,20 +468,25 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
-    """Probe an exclusive group again because its address has appeared here while it was stopped.
+    """Probe a group again because its address has appeared here while it was stopped.
 
-    Whoever added the address may have started the services too. Any running resources are then handled as if they had
-    been found at startup. With two nodes, the probe waits until the peer is heard and holds the group, because a node
-    without votes could otherwise adopt the resources. An LVS director group is never probed for this reason, because
-    its real servers have the same addresses by design.
+    Whoever added the address may have started the services too. Those of an exclusive group are then handled as if
+    they had been found at startup. Any other group only loses the address, because its services may run twice.
+
+    With two nodes, the probe waits until the peer is heard and holds the group, because a node without votes could
+    otherwise adopt the resources. An LVS director group is never probed for this reason, because its real servers
+    have the same addresses by design.
     """
-    if not group.exclusive or group.definition.is_director or not group.lifecycle.stopped:
+    if group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
     elif group.phase is GroupPhase.IDLE and not group.is_owner:
         inputs = None if state.uses_majority else decision_inputs(state, group, now_ns)
         if inputs is None or (inputs.peer_heard and inputs.peer_holds):
             group.stray_address = False
-            group.lifecycle.probe_again(now_ns)
+            if group.exclusive:
+                group.lifecycle.probe_again(now_ns)
+            else:
+                group.lifecycle.probe_for_stray_addresses(now_ns)
 
 
 # -- Stopping and releasing --------------------------------------------------------------------------------------------
@@ -736,7 +743,7 @@ def _has_fault(group: Group, *, counts_checks: bool = True) -> bool | None:
     problem = group.environment.problem
     checks = group.checks.health if counts_checks else None
     has_problem = problem and problem != Blocker.HOST_NOT_INSPECTED
-    if has_problem or group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
+    if has_problem or group.lifecycle.failed or group.network_lost_ns or checks is CheckHealth.FAILING:
         return True
     if any(replica.state.disk not in (DiskState.UP_TO_DATE, DiskState.UNKNOWN) for replica in group.replicas):
         return True

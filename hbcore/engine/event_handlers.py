@@ -378,9 +378,7 @@ def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) 
     fencing.publish_sbd_state(state, now_ns, lacks_sbd=event.lacks_sbd)
     for environment in event.groups:
         if group := state.groups.get(environment.group):
-            group.environment = environment
-            group.stray_address = environment.has_address and group.lifecycle.stopped
-            group.carrier_lost_ns = (group.carrier_lost_ns or now_ns) if environment.no_carrier else 0
+            group.record_environment(environment, now_ns)
             if environment.ping_target and environment.ping_target not in state.connectivity:
                 state.add_connectivity_check(environment.ping_target, now_ns)
     targets = {*state.config.pings, *(group.environment.ping_target for group in state.groups.values())}

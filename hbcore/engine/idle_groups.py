@@ -52,7 +52,7 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
     `probe_due_ns` is when its next address probe is due, or 0 if none is scheduled.
     """
     if (
-        group.carrier_lost_ns
+        group.network_lost_ns
         or group.restart
         or group.is_reconciling
         or group.home_seq > state.durable_seq

@@ -161,9 +161,9 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         digest=group.digest if group.is_applied else NOT_APPLIED,
         failed=group.lifecycle.failed or (group.lifecycle.failed_earlier and group.phase is GroupPhase.IDLE),
         state=group.lifecycle.run_state,
-        # A node without carrier or a usable disk may try as a last resort, but is never the target of a move.
+        # A node without its network or a usable disk may try as a last resort, but is never the target of a move.
         ready=group.phase in READY_PHASES
-        and not group.carrier_lost_ns
+        and not group.network_lost_ns
         and not cannot_claim
         and not eligibility.find_blocker(state, state.node_name, group, now_ns, ignore=READY_IGNORES),
         connectivity=state.group_connectivity(group, now_ns),
@@ -209,7 +209,7 @@ def _is_at_risk(state: EngineState, group: Group, now_ns: int) -> bool:
         return True
     if state.uses_majority:
         return not state.quorum_forced
-    return bool(group.carrier_lost_ns) or state.group_connectivity(group, now_ns) is Connectivity.FAILED
+    return bool(group.environment.no_carrier) or state.group_connectivity(group, now_ns) is Connectivity.FAILED
 
 
 def _is_armed(state: EngineState, group: Group) -> bool:

@@ -315,7 +315,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     _add_resource_alarms(state, group, alarm)
     _add_slow_start_alarm(state, group, now_ns, alarm)
     if devices := ", ".join(group.environment.no_carrier):
-        alarm("alarm-carrier", name, group.carrier_lost_ns, group=display_name, node=state.node_name, device=devices)
+        alarm("alarm-carrier", name, group.network_lost_ns, group=display_name, node=state.node_name, device=devices)
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns and state.config.presumes_stop(group.definition):
         alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")

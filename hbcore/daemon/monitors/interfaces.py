@@ -142,7 +142,7 @@ class InterfaceMonitor:
         self.send_bindings()  # before the engine can hold a lease on them
         self._update_missing_devices(facts.missing_devices, host)
         self._step(events.WallClockRead(clock.unix_ns()), *preceding, event)
-        gateways = {g.ping_target for g in event.groups if g.ping_target} - set(config.pings)
+        gateways = self._engine.state.connectivity.keys() - set(config.pings)
         self._send(protocol.AddPingTargets(tuple(sorted(gateways))))
 
     def _update_missing_devices(self, missing: dict[str, tuple[str, ...]], host: InterfaceTable) -> None:

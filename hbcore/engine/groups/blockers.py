@@ -121,6 +121,17 @@ EDITED_HERE = "edited-here"  # hbcored started with an uncommitted edit of the e
 SBD_STOPPED = "sbd-stopped"  # fence_sbd would report success without resetting this node, so a running group moves
 SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
 SECRET_MISSING = "secret-missing-here"  # the daemon remembers the last value for a running group
+# An address cannot be placed. A network manager causes these for a moment, by removing the node's own addresses.
+NETWORK_PROBLEMS = frozenset(
+    {
+        "address-no-device",
+        "address-no-subnet",
+        "address-no-prefix",
+        "address-device-down",
+        "address-on-port",
+        "address-ipv6-off",
+    }
+)
 
 # An exclusive group may still be running on another node.
 NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Blocker.UNFENCED, Blocker.CHANGE_PENDING})

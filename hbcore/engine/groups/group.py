@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import AddressProbe
-from hbcore.engine.groups.blockers import SCRIPT_MISSING, Blocker
+from hbcore.engine.groups.blockers import NETWORK_PROBLEMS, SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.hooks import GroupHooks
@@ -77,7 +77,7 @@ class Group:
     in_outage: bool = False  # it has not served since an unplanned loss (hbcore.engine.policy.interruption)
     last_active_ns: int = 0  # when it was last seen active on any node, or waiting for a group that was moving
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
-    carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
+    network_lost_ns: int = 0  # since when an interface has had no carrier, or an address no place; otherwise 0
     fault_since_ns: int = 0  # since when `GroupReport.faulty` has applied; 0 if it does not
     stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
@@ -338,6 +338,19 @@ class Group:
             self.is_located = stored.located_services == hash_services(self.configured)
 
     # -- Events --------------------------------------------------------------------------------------------------------
+
+    def record_environment(self, environment: GroupEnvironment, now_ns: int) -> None:
+        """Record the result of an inspection of the host.
+
+        The ping target is found through the node's own address, and so vanishes with it. The last one is kept until
+        the network is back. Without it, an owner that has lost everything would never notice that it is isolated.
+        """
+        is_lost = bool(environment.no_carrier) or environment.problem in NETWORK_PROBLEMS
+        if is_lost and not environment.ping_target:
+            environment = replace(environment, ping_target=self.environment.ping_target)
+        self.environment = environment
+        self.network_lost_ns = (self.network_lost_ns or now_ns) if is_lost else 0
+        self.stray_address = environment.has_address and self.lifecycle.stopped
 
     def record_result(self, now_ns: int, event: OperationFinished) -> bool:
         """Record the result of a resource operation or hook. Return False if it is not pending in this group."""

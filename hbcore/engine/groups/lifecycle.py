@@ -291,6 +291,11 @@ class GroupLifecycle:
         return not self.busy and all(entry.state is ResourcePhase.STOPPED for entry in self.resources)
 
     @property
+    def is_down(self) -> bool:
+        """True if the group is stopped, and not merely between the stops and the starts of a restart."""
+        return self.stopped and not self.is_restarting
+
+    @property
     def fully_probed(self) -> bool:
         """True if no resource is in an unknown state."""
         return all(entry.state is not ResourcePhase.UNKNOWN for entry in self.resources)
@@ -702,13 +707,18 @@ class GroupLifecycle:
             if entry.is_expected_stopped and entry.resource.is_monitored and not entry.is_shared
             if entry.finding is None and entry.stop_evidence is not StopEvidence.UNVERIFIED
         ]
-        if not entries:
-            return
+        self._seek_stray_copies(entries, now_ns)
+
+    def probe_for_stray_addresses(self, now_ns: int) -> None:
+        """Probe the addresses of an idle group, and leave its services alone."""
+        self._seek_stray_copies([entry for entry in self.resources if entry.resource.address], now_ns)
+
+    def _seek_stray_copies(self, entries: list[ResourceState], now_ns: int) -> None:
         for entry in entries:
             entry.set_state(ResourcePhase.UNKNOWN, now_ns)
             entry.op = 0
-        self.seeks_stray_copies = True
-        self.enter_phase(GroupPhase.PROBING, now_ns)
+            self.seeks_stray_copies = True
+            self.enter_phase(GroupPhase.PROBING, now_ns)
 
     def advance(
         self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int, may_probe: bool = True
@@ -1107,7 +1117,8 @@ class GroupLifecycle:
         """Handle a start that was not run, which is no failure.
 
         If it missed its deadline, the policy decides again with current information. Otherwise a device disappeared, or
-        a replica became ineligible, after the start was decided.
+        a replica became ineligible, after the start was decided. An exclusive group that was only restoring an address
+        is left to the next inspection of the host, because the network may be back in a moment.
         """
         entry.record = entry.record_before_start
         if entry.start_evidence is StartEvidence.PRESUMED:
@@ -1116,7 +1127,8 @@ class GroupLifecycle:
             entry.mark_stopped(now_ns)
         else:
             entry.set_state(ResourcePhase.FAILED, now_ns)
-        if outcome is OperationOutcome.NOT_READY and self.phase is GroupPhase.STARTING:
+        may_wait = self.exclusive and self.has_started and entry.resource.address is not None
+        if outcome is OperationOutcome.NOT_READY and self.phase is GroupPhase.STARTING and not may_wait:
             code = "start-replica-refused" if entry.resource.drbd_resource else "start-not-ready"
             self.begin_stop(now_ns, AfterStop.RELEASE, code, resource=entry.resource.name)
 

@@ -7,6 +7,7 @@ from itertools import chain
 
 from hbcore.engine.groups.blockers import (
     CONSTRAINT_BLOCKERS,
+    NETWORK_PROBLEMS,
     NOT_STOPPED_BLOCKERS,
     REPLICA_BLOCKERS,
     STALE_DATA_BLOCKERS,
@@ -96,7 +97,7 @@ def is_barred_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
     if problem not in ("", Blocker.HOST_NOT_INSPECTED) and not is_tolerated:
         return True
     return (
-        bool(group.carrier_lost_ns)
+        bool(group.network_lost_ns)
         or _is_cut_off(state, group, now_ns)
         or replication.find_local_blocker(state, group, now_ns) in REPLICA_BLOCKERS
         or health.must_stop(state, group, state.node_name)
@@ -160,6 +161,15 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     was_running_here = group.ownership.assigned and group.lifecycle.is_managed
     return not was_running_here and state.peer.state(now_ns) is PeerState.LOST
+
+
+def awaits_network(group: Group) -> bool:
+    """True if an active exclusive group keeps its services, although one of its addresses cannot be placed here.
+
+    systemd-networkd removes a node's addresses whenever the carrier is lost, and `netplan apply` does so too. That
+    must cost a database no more than the lost carrier itself, so `_must_yield_for_network` decides in both cases.
+    """
+    return group.exclusive and group.environment.problem in NETWORK_PROBLEMS and not group.lifecycle.is_down
 
 
 def awaits_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -236,10 +246,11 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield code
     if group.lifecycle.failed:
         yield Blocker.FAILED_HERE
-    if group.environment.problem:
-        yield group.environment.problem
-    if _must_yield_for_carrier(state, group, now_ns):
-        yield Blocker.NO_CARRIER
+    problem = group.environment.problem
+    if problem and not awaits_network(group):
+        yield problem
+    if _must_yield_for_network(state, group, now_ns):
+        yield problem if problem in NETWORK_PROBLEMS else Blocker.NO_CARRIER
     if must_wait_for_peer(state, group, now_ns):
         yield Blocker.STARTED_ALONE
     if delayed_takeover.is_waiting(state, group, now_ns):
@@ -292,18 +303,18 @@ def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:
     )
 
 
-def _must_yield_for_carrier(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if one of the group's interfaces has no carrier here, and a peer can run the group instead.
+def _must_yield_for_network(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if one of the group's interfaces lacks its carrier or its subnet here, and a peer can run the group instead.
 
     The same fault may have cut the heartbeats or the peer's own link, so the peer's report must postdate the loss.
     An active group also waits until the peer has been eligible for a while, because the ports of a rebooted switch
     return one by one. An active exclusive group waits for the grace period in both respects.
     """
-    lost_ns = group.carrier_lost_ns
+    lost_ns = group.network_lost_ns
     if not lost_ns:
         return False
     active_ns = state.lease.grace_ns if group.exclusive else 2 * state.lease.deadtime_ns
-    stable_ns = 0 if group.lifecycle.stopped else active_ns
+    stable_ns = 0 if group.lifecycle.is_down else active_ns
     if group.exclusive and now_ns - lost_ns < stable_ns:
         return False
     return any(

@@ -51,10 +51,8 @@ class Placement(Struct, frozen=True):
 
 def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement:
     """Return where a group that this node holds should run now."""
-    is_stopped = group.lifecycle.stopped and not group.lifecycle.is_restarting
-    local_blocker = eligibility.find_local_blocker(
-        state, group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS
-    )
+    ignored = () if group.lifecycle.is_down else START_ONLY_BLOCKERS
+    local_blocker = eligibility.find_local_blocker(state, group, now_ns, ignored)
     if not local_blocker and must_leave_for_agent(state, group, now_ns):
         local_blocker = SCRIPT_MISSING
     if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):

@@ -97,6 +97,15 @@ def test_stray_address_and_service_are_stopped_on_the_standby(c: Cluster) -> Non
     assert "group-stopped" not in event_codes(c, "node1", after)
 
 
+def test_stray_address_of_a_non_exclusive_group_is_removed_every_time(c: Cluster) -> None:
+    address = "192.168.100.101"
+    assert c.hbctl("node1", "group", "add", address, "--prefer", "node1").code == 0
+    for _ in range(3):
+        assert c.run("node2", "ip", "addr", "add", f"{address}/24", "dev", "eth0").code == 0
+        until(lambda: not c.run("node2", "ip", "-o", "addr", "show", "to", address).out)
+    assert c.run("node1", "ip", "-o", "addr", "show", "to", address).out
+
+
 def test_stray_copy_of_a_stopped_group_does_not_become_a_second_writer(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "stop", GROUP).code == 0
     assert c.run("node2", "sh", "-c", f"touch /run/db; ip addr add {GROUP}/24 dev eth0").code == 0

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.membership import NODES, wait_members, write_config
-from tests.support.cluster.queries import until, write_file
+from tests.support.cluster.queries import GROUP, event_codes, last_event_id, until, write_file
 
 
 def ip(c: Cluster, node: str, line: str) -> None:
@@ -35,3 +37,28 @@ def test_group_moves_when_its_second_interface_loses_carrier() -> None:
         until(lambda: "alarm-carrier" in {alarm["code"] for alarm in c.status("node1")["alarms"]})
         ip(c, "node1", "link set port up")
         c.wait_served(by="node1")
+
+
+@pytest.mark.system
+@pytest.mark.needs("ip")
+def test_exclusive_group_rides_out_the_loss_of_its_nodes_address() -> None:
+    """The commands are those of a network manager. The address names no interface, so it needs the node's own."""
+    nodes = NODES[:2]
+    with Cluster(nodes=nodes) as c:
+        write_config(c, nodes)
+        for node in nodes:
+            write_file(c.directory(node, "config") / "haresources", f"node1 {GROUP}/24 httpd\n")
+            write_file(
+                c.directory(node, "config") / "hbcore.yaml", f"schema: 1\ngroups: {{{GROUP}: {{exclusive: true}}}}\n"
+            )
+        c.start()
+        wait_members(c, *nodes)
+        c.wait_served(by="node1")
+        after = last_event_id(c, "node1")
+        for fault in ("addr flush dev eth0", "link set eth0 down"):
+            ip(c, "node1", fault)
+            time.sleep(1)
+            ip(c, "node1", "link set eth0 up")
+            ip(c, "node1", "addr replace 192.168.100.1/24 dev eth0")
+            c.wait_served(by="node1", steady=1)
+        assert "group-stopped" not in event_codes(c, "node1", after)

@@ -221,7 +221,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     Group: _field_spec(
-        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
+        constant="definition deadtime_ns environment configured wire_id digest election network_lost_ns checks"
         " sharing_groups is_removed",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",

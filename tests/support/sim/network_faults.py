@@ -81,6 +81,9 @@ def restore_interface(world: SimWorld, machine: SimMachine, device: str) -> None
 def report_carrier(machine: SimMachine, device: str) -> None:
     """Notify the daemon that the interface's carrier has changed. It then reads the interfaces again."""
     machine.send_event(CarrierChanged(device, machine.world.network.has_carrier(machine.index, device)))
+    if machine.lacks_own_address:
+        for ip in sorted(machine.kernel.addresses):
+            machine.remove_address(ip)
     if machine.daemon is not None:
         machine.daemon.inspect_host()
 

@@ -545,17 +545,20 @@ def add_address(cluster: ScriptedCluster) -> None:
 
 
 @pytest.mark.parametrize(
-    ("config", "is_removed"),
+    ("config", "remaining"),
     [
-        pytest.param(EXCLUSIVE, True, id="exclusive"),
-        pytest.param(WEB, False, id="not exclusive"),
-        pytest.param(with_services(EXCLUSIVE, script("ldirectord")), False, id="director"),
+        pytest.param(EXCLUSIVE, set(), id="exclusive"),
+        pytest.param(WEB, {"httpd"}, id="not exclusive"),
+        pytest.param(with_services(EXCLUSIVE, script("ldirectord")), {VIP, "httpd"}, id="director"),
     ],
 )
-def test_standby_removes_only_the_stray_address_of_an_exclusive_group(config: ClusterConfig, is_removed: bool) -> None:
+def test_standby_removes_a_stray_address_every_time(config: ClusterConfig, remaining: set[str]) -> None:
     cluster = standby(config)
-    add_address(cluster)
-    assert (VIP not in cluster.running) is is_removed
+    for _ in range(3):
+        cluster.running.add("httpd")
+        add_address(cluster)
+        cluster.run(100)
+        assert cluster.running == remaining
 
 
 def test_stray_address_is_probed_only_once_the_peer_holds_the_group() -> None:

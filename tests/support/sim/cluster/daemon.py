@@ -264,7 +264,9 @@ class SimDaemon:
         device = machine.world.network.service_interface
         pings = machine.config.pings
         groups = tuple(
-            GroupEnvironment(
+            GroupEnvironment(group.name, problem="address-no-subnet")
+            if machine.lacks_own_address and group.addresses
+            else GroupEnvironment(
                 group.name,
                 device,
                 machine.base_ip,
@@ -371,6 +373,9 @@ class SimDaemon:
                 kernel.remove_gate(group)
         elif run.not_after_ns and machine.now > run.not_after_ns:
             return OperationFinished(run.op, OperationOutcome.LATE)
+        elif machine.lacks_own_address:
+            self.inspect_host()  # the real daemon's next poll
+            return OperationFinished(run.op, OperationOutcome.NOT_READY)
         else:
             machine.world.checker.ordering.check_start_delay(machine, run, requested_ns)
             if any(definition.name == group and definition.is_gated for definition in self.engine.definitions):

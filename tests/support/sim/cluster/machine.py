@@ -604,6 +604,12 @@ class SimMachine:
         """True if the service, a key of `SimKernel.services`, uses a DRBD volume whose I/O hangs."""
         return any(service in replica.volume.users and replica.is_io_blocked for replica in self.replicas.values())
 
+    @property
+    def lacks_own_address(self) -> bool:
+        """True if the network manager has removed the addresses of the service interface."""
+        network = self.world.network
+        return self.world.has_networkd and not network.has_carrier(self.index, network.service_interface)
+
     def remove_address(self, ip: str) -> None:
         """Remove an address from outside the daemon. The kernel then notifies the daemon."""
         if ip in self.kernel.addresses:

@@ -113,6 +113,7 @@ class SimWorld:
             for index, (node_config, drift, offset) in enumerate(per_node)
         ]
         self.fence_devices_fail = False  # they answer status queries, but refuse to switch
+        self.has_networkd = swarm.enables("networkd", 0.3)  # a lost carrier removes all addresses of the interface
         self.fence_devices_share_links = False  # a device is reached through the heartbeat network, beside its node
         self.fence_status_delays_ns: dict[str, int] = {}  # by the node that the device fences; 0 by default
         self.power_off_delay_ns = POWER_OFF_DELAY_NS

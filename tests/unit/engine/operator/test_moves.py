@@ -174,7 +174,7 @@ def test_move_fails_if_its_target_cancels_it_without_a_failed_start() -> None:
     engine = sim.node(2).engine
     assert engine is not None
     assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
-    engine.state.groups[GROUP].carrier_lost_ns = sim.node(2).now
+    engine.state.groups[GROUP].network_lost_ns = sim.node(2).now
     assert run_until_finished(sim, 1) == ["command-superseded"]
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import DISK_LOCKED, SBD_STOPPED, Blocker
+from hbcore.engine.groups.blockers import DISK_LOCKED, NETWORK_PROBLEMS, SBD_STOPPED, Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import eligibility, replication
 from hbcore.model.commands import CommandVerb
@@ -304,11 +304,16 @@ def test_peer_without_ping_replies_is_isolated_only_if_this_node_gets_them(ping_
     assert cluster.blocker("node3") == blocker
 
 
+@pytest.mark.parametrize(
+    "fault", [{"no_carrier": (DEVICE,)}, *({"problem": code} for code in sorted(NETWORK_PROBLEMS))]
+)
 @pytest.mark.parametrize(("config", "moves"), [(WEB, True), (DATABASE, False)], ids=["non-exclusive", "exclusive"])
-def test_only_an_exclusive_group_waits_for_the_carrier_to_return(config: ClusterConfig, moves: bool) -> None:
+def test_only_an_exclusive_group_waits_for_its_network_to_return(
+    config: ClusterConfig, moves: bool, fault: dict[str, object]
+) -> None:
     cluster = elected_owner(config)
     cluster.run(1000)  # the peers must have been eligible for a while
-    cluster.inspect_host(no_carrier=(DEVICE,))
+    cluster.inspect_host(**fault)
     cluster.run(300)
     assert (cluster.running == set()) is moves
     cluster.run(800)
