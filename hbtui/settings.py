@@ -14,6 +14,7 @@ rewrites only that setting's line, so the other lines keep their comments and or
 from __future__ import annotations
 
 import difflib
+import errno
 import os
 import shlex
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ from msgspec import Struct, field
 from hbcore.messages import format_message
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
+MAX_FILE_BYTES = 64 * 1024
 DIRECTIVES = ("theme", "glyphs", "key", "cluster")
 
 
@@ -54,8 +56,12 @@ def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
 
     If `action_ids` is given, remapping any other action is an error.
     """
+    try:
+        lines = _read_lines(path)
+    except OSError as error:
+        return TuiSettings(errors=[f"{path}: {error.strerror}"])
     settings = TuiSettings()
-    for number, line in enumerate(_read_lines(path), 1):
+    for number, line in enumerate(lines, 1):
         tokens = _split_line(line)
         if tokens and (error := _apply_directive(settings, tokens, action_ids)):
             settings.errors.append(f"{path}:{number}: {error}")
@@ -63,10 +69,15 @@ def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
 
 
 def _read_lines(path: Path) -> list[str]:
+    """Return no lines for an unreadable file. Raises OSError if it is too large, so that `save` does not cut it."""
     try:
-        return path.read_text("utf-8", "replace").splitlines()
+        with path.open("rb") as file:
+            data = file.read(MAX_FILE_BYTES + 1)
     except OSError:
         return []
+    if len(data) > MAX_FILE_BYTES:
+        raise OSError(errno.EFBIG, format_message("file-too-large", limit=MAX_FILE_BYTES))
+    return data.decode("utf-8", "replace").splitlines()
 
 
 def _split_line(line: str) -> list[str]:
@@ -113,7 +124,7 @@ def save(path: Path, prefix: Sequence[str], values: Sequence[str]) -> None:
         values: The remaining words. If empty, the directive is removed.
 
     Raises:
-        OSError: The file could not be written.
+        OSError: The file is too large, or could not be written.
     """
     lines = _read_lines(path)
     matches = [index for index, line in enumerate(lines) if _split_line(line)[: len(prefix)] == [*prefix]]

@@ -16,6 +16,7 @@ import msgspec
 
 from hbcore import python_argv
 from hbcore.api.client.public import (
+    INCONCLUSIVE_ERRORS,
     ApiClient,
     ControlError,
     Incident,
@@ -73,7 +74,7 @@ def run(targets: Sequence[str], as_json: bool) -> int:
     try:
         status, incidents, events = asyncio.run(_fetch_status(targets))
     except ControlError as error:
-        return EXIT_CODES["unknown" if error.code == "bad-response" else "critical"]
+        return EXIT_CODES["unknown" if error.code in INCONCLUSIVE_ERRORS else "critical"]
     if as_json:
         document = msgspec.json.encode(build_status_document(status, incidents))
         text = msgspec.json.format(document, indent=2).decode()

@@ -12,6 +12,8 @@ from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import discard_typeahead
 from screens.base import BaseApp
 
+MAX_FILTER_LENGTH = 200
+
 
 class FilterBar(Horizontal):
     """Edits `AppModel.filter_text`, which belongs to the view that is shown."""
@@ -30,6 +32,7 @@ class FilterBar(Horizontal):
         self.display = False
         self.input = Input(
             placeholder=_("words  !word  state:failed  node:node2  prefer:node1  moved:yes"),
+            max_length=MAX_FILTER_LENGTH,
             compact=True,
             select_on_focus=False,
         )

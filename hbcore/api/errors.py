@@ -21,10 +21,13 @@ RETRYABLE_ERRORS = (
     "no-response",
     "tunnel-no-heartbeat",
     "tunnel-unreachable",
+    "tunnel-full",  # short commands may have the connections, and must not fail a change halfway
     "lost",
     "timeout",
     "bad-response",
 )
+# The daemon has answered, but not with a status. That says nothing about the cluster's health.
+INCONCLUSIVE_ERRORS = ("bad-response", "too-many-clients", "too-many-requests")
 
 
 def make_message(code: str, **args: object) -> Message:

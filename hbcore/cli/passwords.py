@@ -20,6 +20,7 @@ from hbcore.api.sanitize import MAX_TEXT_BYTES
 from hbcore.messages import format_message
 from hbcore.redact import MASK, is_secret_name, split_parameters
 
+_READ_LIMIT = MAX_TEXT_BYTES + len("\r\n")  # the source may have no end, like /dev/zero
 _PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
 
@@ -72,13 +73,21 @@ def _replace_placeholder(match: re.Match[str]) -> str:
 
 
 def read_secret_file(path: Path) -> bytes:
-    """Return the first line of a file on this machine, which may be a pipe. Raises OSError."""
+    """Return the first line of a file on this machine, which may be a pipe. Raises OSError or ControlError."""
     with path.open("rb") as file:
-        return file.readline(MAX_TEXT_BYTES + 2).rstrip(b"\r\n")
+        return _require_short(file.readline(_READ_LIMIT).rstrip(b"\r\n"), str(path))
 
 
 def read_password(name: str) -> str:
     """Prompt for a secret without echoing it or, without a terminal, read a line from standard input."""
     if sys.stdin.isatty():
         return getpass.getpass(format_message("ask-password", name=name) + " ")
-    return sys.stdin.readline().rstrip("\r\n")
+    line = sys.stdin.readline(_READ_LIMIT).rstrip("\r\n")
+    _require_short(os.fsencode(line), name)
+    return line
+
+
+def _require_short(secret: bytes, name: str) -> bytes:
+    if len(secret) > MAX_TEXT_BYTES:
+        raise ControlError("secret-too-long", name=name, max=MAX_TEXT_BYTES)
+    return secret

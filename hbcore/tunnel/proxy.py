@@ -17,6 +17,7 @@ import os
 import random
 import socket
 import ssl
+from collections import Counter
 from collections.abc import Callable
 from ipaddress import ip_address
 from pathlib import Path
@@ -62,6 +63,7 @@ class Tunnel:
         self._runtime_dir = Path(setup.runtime_dir)
         self._contexts = {tls.authority.value: tls for tls in load_contexts(setup)}
         self._connection_counts: dict[str, int] = {}  # inbound, by node, including unfinished handshakes
+        self._outbound_counts = Counter[str]()  # established, by node
         self._tasks: set[asyncio.Task[None]] = set()
         self._daemon_pid = os.getppid()
         self._clients: set[asyncio.Future[None]] = set()  # connections of local processes other than the daemon
@@ -182,8 +184,12 @@ class Tunnel:
                 task.add_done_callback(self._clients.discard)
             try:
                 remote, credential = await self._connect_to_node(node)
-                writer.write(await _read_hello(remote, credential))
-                await _relay_streams((reader, writer), remote)
+                self._outbound_counts[node] += 1
+                try:
+                    writer.write(await _read_hello(remote, credential))
+                    await _relay_streams((reader, writer), remote)
+                finally:
+                    self._outbound_counts[node] -= 1
             except ControlError as error:
                 writer.write(encode_refusal(error))
                 with contextlib.suppress(OSError):
@@ -204,8 +210,11 @@ class Tunnel:
 
         Raises:
             ControlError: With the code "tunnel-no-heartbeat" if no address is known, "tunnel-unreachable" if one
-                fails, or "tunnel-no-credential" if the nodes have no authority in common.
+                fails, "tunnel-no-credential" if the nodes have no authority in common, or "tunnel-full".
         """
+        # The peer closes a further connection without a word, which would look like the work of a firewall.
+        if self._outbound_counts[node] >= MAX_CONNECTIONS_PER_NODE:
+            raise ControlError("tunnel-full", node=node, max=MAX_CONNECTIONS_PER_NODE)
         addresses = self.addresses.get(node)
         if not addresses:
             raise ControlError("tunnel-no-heartbeat", node=node)

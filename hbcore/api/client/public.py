@@ -73,7 +73,7 @@ from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
 from hbcore.check_url import is_check_url
 from hbcore.duration import parse_duration_ns
 from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
@@ -83,6 +83,7 @@ from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, spli
 __all__ = [
     "AFTER",
     "GROUP_OPTIONS",
+    "INCONCLUSIVE_ERRORS",
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",

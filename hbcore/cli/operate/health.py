@@ -14,7 +14,14 @@ from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
-from hbcore.api.client.public import ApiClient, ControlError, Incident, fetch_cluster_view, fetch_incidents
+from hbcore.api.client.public import (
+    INCONCLUSIVE_ERRORS,
+    ApiClient,
+    ControlError,
+    Incident,
+    fetch_cluster_view,
+    fetch_incidents,
+)
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import Invocation, command
 from hbcore.cli.hbctl import EXIT_CODES
@@ -66,8 +73,8 @@ class NagiosResult(Struct, frozen=True):
 def health(invocation: Invocation) -> int:
     """Print the result of the check and return its state as the exit code.
 
-    An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN. So is an answer that cannot be
-    decoded, such as a state that a newer version has added.
+    An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN. So is a daemon that has too many
+    clients, and an answer that cannot be decoded, such as a state that a newer version has added.
     """
 
     async def check_health(client: ApiClient) -> NagiosResult:
@@ -78,7 +85,7 @@ def health(invocation: Invocation) -> int:
     try:
         result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))
     except ControlError as error:
-        is_down = error.code != "bad-response" and EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON
+        is_down = error.code not in INCONCLUSIVE_ERRORS and EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON
         result = NagiosResult(CRITICAL if is_down else UNKNOWN, str(error))
     if invocation.json:
         print_json({**structs.asdict(result), "state": STATE_NAMES[result.state]})

@@ -185,7 +185,7 @@ IGNORED = {
     "emailalertfreq": "lvs-ignored-mail",
     "emailalertstatus": "lvs-ignored-mail",
     "smtp": "lvs-ignored-mail",
-    "comment": "lvs-ignored-mail",
+    "comment": "lvs-ignored-comment",
 }
 SUGGESTIONS = {
     "timeout": "checktimeout",

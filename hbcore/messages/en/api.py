@@ -88,6 +88,8 @@ MESSAGES: dict[str, str] = {
     "tunnel-unreachable": (
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
+    "tunnel-full": "All {max} management connections to {node} are in use. Each TUI and command takes one, so close "
+    "some on the node that you are connected to.",
     "tunnel-lost": "The management tunnel to {node} is down.",
     "tunnel-not-ready": "The management tunnel to {node} accepts no connections. Run `hbctl status` on both nodes.",
     "tunnel-no-socket": "No connection to {node}: no management tunnel listens on {path}. Give hbtui a target for each "

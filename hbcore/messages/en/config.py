@@ -781,6 +781,7 @@ LDIRECTORD = {
     "lvs-ignored-monitorfile": "monitorfile has no effect: `hbctl lb status` shows each server's last check result",
     "lvs-ignored-mail": "ldirectord's email options have no effect: configure `alerts` in hbcore.yaml, or see `hbctl "
     "events`",
+    "lvs-ignored-comment": "comment has no effect: it only describes the service",
     "lvs-ignored-execute": "execute has no effect: add ldirectord::FILE to haresources for each file",
 }
 

@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 
 from hbcore.api.client.public import connect, resolve_node_target
+from hbcore.api.errors import ControlError
+from hbcore.tunnel.proxy import MAX_CONNECTIONS_PER_NODE
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, until
 
@@ -92,7 +94,7 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         until(lambda: _try_peer_command(c) == ("admin", "done"))
 
 
-def test_configuration_can_be_changed_while_ten_dashboards_are_open_on_one_node() -> None:
+def test_ten_dashboards_on_one_node_permit_a_change_and_too_many_are_told_so() -> None:
     async def change_with_open_sessions() -> None:
         route = resolve_node_target(HOST["node2"], c.socket("node1"))
         async with contextlib.AsyncExitStack() as sessions:
@@ -100,6 +102,12 @@ def test_configuration_can_be_changed_while_ten_dashboards_are_open_on_one_node(
                 await sessions.enter_async_context(connect(route))
             result = await asyncio.to_thread(c.hbctl, "node1", "group", "edit", VIP, "--note", "watched", "--yes")
             assert result.code == 0, result
+            with pytest.raises(ControlError) as refusal:
+                for _ in range(MAX_CONNECTIONS_PER_NODE):
+                    await sessions.enter_async_context(connect(route))
+            assert refusal.value.code == "tunnel-full"
+        result = await asyncio.to_thread(c.hbctl, "node1", "group", "edit", VIP, "--note", "again", "--yes")
+        assert result.code == 0, result
 
     with Cluster() as c:
         c.start()

@@ -92,3 +92,16 @@ def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None
                 tmux.press_until("Escape", lambda screen: text not in screen)  # noqa: B023
         path.write_text(saved)
     assert settings.load(path) == settings.TuiSettings(glyphs="ascii", keys={"node.standby": "R"})
+
+
+def test_oversized_file_is_reported_and_never_rewritten(path: Path) -> None:
+    path.parent.mkdir()
+    text = FILE.ljust(settings.MAX_FILE_BYTES, "#")
+    path.write_text(text)
+    assert settings.load(path).glyphs == "ascii"
+    path.write_text(text + "#")
+    (error,) = settings.load(path).errors
+    assert str(settings.MAX_FILE_BYTES) in error
+    with pytest.raises(OSError, match=str(settings.MAX_FILE_BYTES)):
+        settings.save(path, ["theme"], ["hbtui-light"])
+    assert path.read_text() == text + "#"

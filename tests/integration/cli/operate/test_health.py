@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+import socket
+from contextlib import ExitStack
 from pathlib import Path
 from subprocess import run
 
@@ -13,7 +15,9 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.schema.status import Alarm, ClusterStatus, Quorum
+from hbcore.api.server.server import MAX_CLIENTS
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
+from hbtui import text_mode
 from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
 from tests.support.api.memory_backend import sample_status
 from tests.support.tui.memory_cluster import degraded_status, healthy_status
@@ -123,6 +127,17 @@ def test_state_of_a_newer_version_is_unknown(served: ServerThread) -> None:
     assert served.hbctl("health").returncode == 3
     result = served.hbctl("status", "--json")
     assert (result.returncode, json.loads(result.stdout)["error"]["code"]) == (1, "bad-response")
+
+
+def test_daemon_with_too_many_clients_is_unknown(served: ServerThread) -> None:
+    with ExitStack() as stack:
+        for _ in range(MAX_CLIENTS):
+            client = stack.enter_context(socket.socket(socket.AF_UNIX))
+            client.connect(str(served.server.path))
+            assert client.recv(1), "the greeting shows that the client is admitted"
+        result = served.hbctl("health", "--json")
+        assert result.returncode == UNKNOWN and str(MAX_CLIENTS) in json.loads(result.stdout)["text"]
+        assert text_mode.run([str(served.server.path)], as_json=True) == UNKNOWN
 
 
 def test_missing_daemon_is_critical_and_usage_error_is_unknown(runtime: Path) -> None:

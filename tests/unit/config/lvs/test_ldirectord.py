@@ -227,3 +227,8 @@ def test_empty_string_is_not_a_service_name(tmp_path: Path) -> None:
 
 def test_placeholder_from_the_error_message_is_not_a_check_type() -> None:
     assert "not-one-of" in [problem.code for problem in parse(WEB + '\tchecktype="a number"\n')[1]]
+
+
+def test_comment_is_not_called_an_email_option() -> None:
+    _, problems = parse(WEB + "\tcomment=the shop\n")
+    assert [problem.code for problem in problems] == ["lvs-ignored-comment"]
