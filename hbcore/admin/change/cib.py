@@ -62,6 +62,8 @@ STOP_TIMEOUT_S = 300.0
 SETTLE_TIMEOUT_S = 300.0  # longer than the start timeout that most agents recommend
 AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d
 _VERIFY_MESSAGE_PATTERN = re.compile(r"\b(?:error|warning) ?: (.+)")
+# Pacemaker 3.0.2 has reworded the messages about STONITH.
+_REPORTED_ELSEWHERE_PATTERN = re.compile("STONITH|no fencing resources have been defined|schema validation")
 
 
 class CibDraft(Struct, frozen=True):
@@ -456,7 +458,7 @@ async def _run_crm_verify(cib_path: Path) -> list[str]:
     """
     result = await tools.run("crm_verify", "--xml-file", str(cib_path), "--verbose")
     messages = [match[1] for line in result.stderr.splitlines() if (match := _VERIFY_MESSAGE_PATTERN.search(line))]
-    return [redact_secrets(text) for text in messages if "STONITH" not in text and "schema validation" not in text]
+    return [redact_secrets(text) for text in messages if not _REPORTED_ELSEWHERE_PATTERN.search(text)]
 
 
 # -- Stopping removed resources ----------------------------------------------------------------------------------------

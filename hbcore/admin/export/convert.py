@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from importlib.resources import files as package_files
 from xml.etree import ElementTree
 from xml.etree.ElementTree import SubElement
@@ -17,6 +17,7 @@ from hbcore.admin.export.corosync import NodeAddresses
 from hbcore.admin.export.source import ExportSource
 from hbcore.agents.lookup import AgentPaths
 from hbcore.model.config import SECOND, Problem, has_errors
+from hbcore.pacemaker.cib.attributes import RENAMED_PROPERTIES, RENAMING_FEATURE_SET
 
 COROSYNC_CONF, AUTHKEY, CIB_XML = "corosync.conf", "authkey", "cib.xml"
 SCRIPT_AGENT_FILE, SECRETS_DIR = "script-agent", "secrets"
@@ -61,7 +62,11 @@ class PacemakerExport(Struct, frozen=True):
 
 
 def export_pacemaker(
-    source: ExportSource, addresses: NodeAddresses, handover: Handover | None = None, paths: AgentPaths | None = None
+    source: ExportSource,
+    addresses: NodeAddresses,
+    handover: Handover | None = None,
+    paths: AgentPaths | None = None,
+    known_properties: Collection[str] = (),
 ) -> PacemakerExport:
     """Translate a configuration. Apart from Corosync's new key, the same input gives the same files.
 
@@ -71,6 +76,8 @@ def export_pacemaker(
         handover: Produce the form in which Pacemaker can observe a cluster that hbcored still runs: in maintenance
             mode, and with fencing off. Anything that its probes might miss is then an error.
         paths: Where to look for agents, if not in the default places.
+        known_properties: The cluster properties that the installed Pacemaker lists. A renamed one that is not among
+            them keeps its old name, which every release reads.
 
     Raises:
         ControlError: The addresses do not match the nodes.
@@ -87,7 +94,7 @@ def export_pacemaker(
     resources.add_groups(conversion, paths or AgentPaths(source.directory))
     placement.add_constraints(conversion, [node for node in nodes if node in config.witnesses])
     fencing.check_protection(conversion, nodes)
-    _add_properties(conversion, fencing.add_devices(conversion))
+    _add_properties(conversion, fencing.add_devices(conversion), known_properties)
     _report_node_settings(conversion)
     problems = tuple(sorted(conversion.problems, key=lambda p: (p.location.file, p.location.line)))
     if has_errors(problems):
@@ -103,7 +110,7 @@ def export_pacemaker(
     )
 
 
-def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str]) -> None:
+def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str], known: Collection[str]) -> None:
     config = conversion.config
     is_handover = conversion.handover is not None
     SubElement(conversion.crm_config, "cluster_property_set", id="cib-bootstrap-options")
@@ -115,6 +122,10 @@ def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str
         "dc-deadtime": format_duration(max(config.timing.initdead_ns, MIN_DC_DEADTIME_NS)),
         **({"maintenance-mode": "true"} if is_handover else {}),
     }
+    if new_names := {old: new for old, new in RENAMED_PROPERTIES.items() if new in known}:
+        properties = {new_names.get(name, name): value for name, value in properties.items()}
+        # An earlier release would ignore these names, and fence by its defaults. Now it refuses the whole CIB instead.
+        conversion.cib.set("crm_feature_set", RENAMING_FEATURE_SET)
     add_attributes(conversion.crm_config, "cluster_property_set", properties)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import grp
 import hashlib
 import os
@@ -39,6 +40,8 @@ from hbcore.host.services import has_systemd
 from hbcore.host.vip_placement import is_link_local
 from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import ClusterConfig, Problem
+from hbcore.pacemaker.cib.attributes import has_new_names
+from hbcore.pacemaker.options import fetch_cluster_properties
 from hbcore.paths import get_config_dir
 
 PACEMAKER_UNITS = ("corosync.service", "pacemaker.service")
@@ -81,7 +84,8 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
         frozenset(item.subject for item in status.state_overrides if item.kind == "stopped"),
         {pin.group: pin.node for pin in status.location_overrides},
     )
-    export = export_pacemaker(source, parse_addresses(addresses), handover)
+    known_properties = asyncio.run(fetch_cluster_properties())
+    export = export_pacemaker(source, parse_addresses(addresses), handover, known_properties=known_properties)
     findings = [_to_finding(problem) for problem in export.problems if problem.code != "export-alerts"]
     findings += _check_operators()
     if export.is_refused:
@@ -181,6 +185,10 @@ def _check_pacemaker(node: str, files: Mapping[str, bytes]) -> None:
     version = re.match(r"Pacemaker (\d+)\.(\d+)", features)
     if version is None or (int(version[1]), int(version[2])) < MIN_VERSION:
         raise ControlError("migration-missing", node=node, name="Pacemaker >= {}.{}".format(*MIN_VERSION))
+    # The export follows the release of the node that made it, which may be newer than this one.
+    required = cib.parse(files[CIB_XML].decode(errors="replace")).get("crm_feature_set", "")
+    if has_new_names(required) and not has_new_names(features.partition("Supporting v")[2].partition(":")[0]):
+        raise ControlError("migration-missing", node=node, name="Pacemaker >= 3.0.2")
     if any(name.startswith(SECRETS_DIR) for name in files) and "cibsecrets" not in features.split():
         raise ControlError("migration-no-cibsecrets", node=node)
     for program in ("crm_mon", "crm_simulate"):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from hbcore.cli.command import Invocation, argument, config_option, local_comman
 from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
+from hbcore.pacemaker.options import fetch_cluster_properties
 from hbcore.paths import get_config_dir
 
 
@@ -34,7 +36,8 @@ def export_config(invocation: Invocation, software: str, output: str, addresses:
         ControlError: The configuration or an address is invalid, or a file exists or cannot be written.
     """
     source = load_source(Path(invocation.config) if invocation.config else get_config_dir())
-    result = export_pacemaker(source, parse_addresses(addresses))
+    known_properties = asyncio.run(fetch_cluster_properties())
+    result = export_pacemaker(source, parse_addresses(addresses), known_properties=known_properties)
     directory = Path(output).absolute()
     written = [str(directory / name) for name in result.files]
     if result.is_refused:

@@ -22,7 +22,7 @@ MANAGED_PROPERTIES = ("dc-version", "cluster-infrastructure", "cluster-name", "l
 MIGRATION_PROPERTY, MIGRATION_PASSIVE = "hbtui-migration", "passive"
 TRUE_VALUES = ("true", "on", "yes", "y", "1")  # crm_str_to_boolean()
 # The new name of each cluster property that Pacemaker 3.0.2 has renamed (lib/common/options.c). It accepts both, and
-# prefers the new one. Earlier releases ignore that, so we write the old one.
+# prefers the new one, which earlier releases ignore. So the new one is written only where it is known to be read.
 RENAMED_PROPERTIES = {
     "stonith-enabled": "fencing-enabled",
     "stonith-action": "fencing-action",
@@ -31,7 +31,7 @@ RENAMED_PROPERTIES = {
     "stonith-max-attempts": "fencing-max-attempts",
     "fence-reaction": "fencing-reaction",
 }
-_RENAMING_FEATURE_SET = (3, 20, 5)  # CRM_FEATURE_SET of Pacemaker 3.0.2
+RENAMING_FEATURE_SET = "3.20.5"  # CRM_FEATURE_SET of Pacemaker 3.0.2
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9_.-]")
 _SECTIONS = {"": "crm_config", "resource": "rsc_defaults", "operation": "op_defaults"}
 
@@ -106,9 +106,17 @@ def find_effective_name(cib: Element, name: str) -> str:
     """Return the name under which Pacemaker reads a cluster property from this CIB."""
     for old, new in RENAMED_PROPERTIES.items():
         if name in (old, new):
-            feature_set = tuple(map(int, re.findall(r"\d+", cib.get("crm_feature_set", ""))))
-            return new if feature_set >= _RENAMING_FEATURE_SET and new in _read_properties(cib) else old
+            return new if has_new_names(cib.get("crm_feature_set", "")) and new in _read_properties(cib) else old
     return name
+
+
+def has_new_names(feature_set: str) -> bool:
+    """True if a Pacemaker with this feature set reads the new names in `RENAMED_PROPERTIES`."""
+    return _parse_version(feature_set) >= _parse_version(RENAMING_FEATURE_SET)
+
+
+def _parse_version(text: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", text)))
 
 
 def _read_properties(cib: Element) -> dict[str, str]:
@@ -134,7 +142,7 @@ def write_value(parent: Element, name: str, value: str, tag: str = META) -> None
         else:
             owner.remove(pair)
     if value and not existing:
-        sets = _list_sets(parent, tag) or [SubElement(parent, tag, {"id": _choose_set_id(parent)})]
+        sets = list_sets(parent, tag) or [SubElement(parent, tag, {"id": _choose_set_id(parent)})]
         pair_id = _INVALID_ID_CHARS.sub(".", f"{sets[0].get('id')}-{name}")
         SubElement(sets[0], "nvpair", {"id": pair_id, "name": name, "value": value})
 
@@ -144,7 +152,7 @@ def find_overrides(cib: Element, parent: Element, name: str, tag: str = META) ->
 
     They are the element's conditional and shared sets, and the sets of the resources within it.
     """
-    own = _list_sets(parent, tag)
+    own = list_sets(parent, tag)
     shared = {item.get("id"): item for item in cib.iter(tag)}
     others = [shared.get(item.get("id-ref", item.get("id")), item) for item in parent.iter(tag) if item not in own]
     return [item.get("id", "") for item in others if any(pair.get("name") == name for pair in item.iter("nvpair"))]
@@ -156,7 +164,7 @@ def _choose_set_id(parent: Element) -> str:
     return f"nodes-{parent.get('id')}" if parent.tag == "node" else f"{parent.get('id', parent.tag)}-meta"
 
 
-def _list_sets(parent: Element, tag: str) -> list[Element]:
+def list_sets(parent: Element, tag: str) -> list[Element]:
     """Return an element's own unconditional sets in the order of their precedence."""
     sets = [item for item in parent.findall(tag) if item.get("id") and item.find("rule") is None]
     return sorted(sets, key=lambda item: (item.get("id") != PROPERTY_SET_ID, -parse_score(item.get("score", ""))))
@@ -164,7 +172,7 @@ def _list_sets(parent: Element, tag: str) -> list[Element]:
 
 def iter_pairs(parent: Element, tag: str = META) -> Iterator[tuple[Element, Element]]:
     """Yield each pair in an element's own unconditional sets with this tag, after the set that contains it."""
-    return ((owner, pair) for owner in _list_sets(parent, tag) for pair in owner.findall("nvpair[@name]"))
+    return ((owner, pair) for owner in list_sets(parent, tag) for pair in owner.findall("nvpair[@name]"))
 
 
 def parse_score(score: str) -> float:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from hbcore.admin.export.conversion import Handover
@@ -37,11 +37,15 @@ def write_cluster(directory: Path, groups: str, yaml: str = "", *, ha_cf: str = 
     return config_dir
 
 
-def export(config_dir: Path, handover: Handover | None = None) -> PacemakerExport:
+def export(
+    config_dir: Path, handover: Handover | None = None, known_properties: Collection[str] = ()
+) -> PacemakerExport:
     """Export with one link. Instead of this host's agents, those in `config_dir`/ocf are installed."""
     source = load_source(config_dir)
     addresses = {node: [f"10.8.0.{number}"] for number, node in enumerate(source.config.nodes, 1)}
-    return export_pacemaker(source, addresses, handover, AgentPaths(config_dir, None, (), config_dir / "ocf"))
+    return export_pacemaker(
+        source, addresses, handover, AgentPaths(config_dir, None, (), config_dir / "ocf"), known_properties
+    )
 
 
 def install_agent(config_dir: Path, name: str, text: str = "") -> None:

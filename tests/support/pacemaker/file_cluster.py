@@ -34,6 +34,7 @@ from hbcore.pacemaker import backend, history, tools
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
 from hbcore.pacemaker.status import build_status
 from tests.support.daemon.incidents import check_incidents
+from tests.support.pacemaker.verify import assert_valid_cib
 from tests.support.paths import ROOT
 
 NODES = ("node1", "node2", "node3")
@@ -169,7 +170,7 @@ class FileCluster(CibFile):
         """Run a command that must change the CIB to one that crm_verify accepts, and return its preview."""
         before = self.path.read_text()
         assert self.hbctl(line) == 0 and self.path.read_text() != before, self.previewed
-        self.run(f"crm_verify --xml-file {self.path} --verbose")
+        assert_valid_cib(self.path)
         assert "pcmk-verify" not in self.list_findings(), self.previewed
         return self.previewed
 

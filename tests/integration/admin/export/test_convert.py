@@ -10,10 +10,12 @@ import pytest
 
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import PacemakerExport
+from hbcore.admin.migration import cib as migration
 from hbcore.agents.exit_status import AgentClass, classify_status
 from hbcore.model.config import Severity
 from hbcore.model.events import RUNNING_OUTCOMES, OperationOutcome
 from hbcore.pacemaker.cib import policies, primitives
+from hbcore.pacemaker.cib.attributes import RENAMED_PROPERTIES
 from hbcore.pacemaker.tools import parse_xml
 from tests.support.config.export import export, install_agent, render_fencing, write_cluster
 from tests.support.paths import ROOT
@@ -180,6 +182,16 @@ def test_handover_form_neither_manages_nor_fences(tmp_path: Path) -> None:
     properties = read_pairs(read_cib(result), ".//crm_config/*")
     assert (properties["maintenance-mode"], properties["stonith-enabled"]) == ("true", "false")
     assert result.uses_fencing and result.resource_ids["10.0.0.100", "httpd"] == "httpd"
+
+
+def test_renamed_properties_have_the_names_that_the_installed_release_lists(tmp_path: Path) -> None:
+    known = [*RENAMED_PROPERTIES, *RENAMED_PROPERTIES.values()]  # as by Pacemaker 3.0.2
+    cib = read_cib(export(write_cluster(tmp_path, f"{VIP} httpd", FENCING), Handover(), known))
+    assert read_pairs(cib, ".//crm_config/*").keys().isdisjoint(RENAMED_PROPERTIES)
+    assert cib.get("crm_feature_set") == "3.20.5"  # which an earlier release refuses
+    assert not migration.is_in_control(cib)
+    committed = migration.parse(migration.render(cib, {"stonith-enabled": "true"}))
+    assert read_pairs(committed, ".//crm_config/*")["fencing-enabled"] == "true"
 
 
 def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) -> None:

@@ -5,11 +5,13 @@ Both start all nodes, and then lose and regain each node in turn.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
+from functools import cache
 from itertools import groupby
 from pathlib import Path
 
@@ -25,9 +27,11 @@ from hbcore.api.requests.migration import MigrationPlan
 from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
-from hbcore.pacemaker.cib.attributes import read_property
+from hbcore.pacemaker.cib.attributes import find_effective_name, read_property
+from hbcore.pacemaker.options import fetch_cluster_properties
 from hbcore.pacemaker.tools import parse_xml
-from tests.support.config.export import export, render_fencing, write_cluster
+from tests.support.config.export import export as export_for
+from tests.support.config.export import render_fencing, write_cluster
 from tests.support.pacemaker.file_cluster import CibFile, locate_resource
 from tests.support.paths import ROOT
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -90,6 +94,15 @@ DISPLACED_CLUSTERS = {
     "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{prefers_apart: [{B}, {C}]}}, {B}: {{prefers_apart: {C}}}"), 3),
     "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{prefers_apart: {B}}}"), 3),
 }
+
+
+@cache
+def list_installed_properties() -> list[str]:
+    return list(asyncio.run(fetch_cluster_properties()))
+
+
+def export(config_dir: Path, handover: Handover | None = None) -> PacemakerExport:
+    return export_for(config_dir, handover, list_installed_properties())
 
 
 class Scheduler:
@@ -341,7 +354,8 @@ def test_handover_acts_only_after_maintenance_and_then_keeps_the_overrides(tmp_p
     running = {(A, A): "node3", (A, "httpd"): "node3", (B, B): "node2", (B, "named"): "node2"}
     probes = [f"--op-inject={result.resource_ids[key]}_monitor_0@{node}=0" for key, node in running.items()]
     assert scheduler.run(*probes) == {A: "node3", B: "node2"} and not scheduler.actions
-    for name, value in (("stonith-enabled", "true"), ("maintenance-mode", "false")):
+    fencing = find_effective_name(migration_cib.parse(scheduler.cib.read_text()), "stonith-enabled")
+    for name, value in ((fencing, "true"), ("maintenance-mode", "false")):
         run_tool("crm_attribute", "--type=crm_config", f"--name={name}", f"--update={value}", cib=scheduler.cib)
     assert scheduler.run() == {A: "node3", B: "node2"}
     assert scheduler.actions and not {resource for _, resource in scheduler.actions} & {*result.resource_ids.values()}

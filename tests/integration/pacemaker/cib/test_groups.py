@@ -6,7 +6,6 @@ The tests inspect the edited XML, and validate it with Pacemaker's crm_verify.
 from __future__ import annotations
 
 import copy
-import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from xml.etree import ElementTree
@@ -24,6 +23,7 @@ from hbcore.pacemaker.cib import constraint_edit, groups, policies, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 from hbcore.pacemaker.tools import parse_xml
+from tests.support.pacemaker.verify import assert_valid_cib
 
 IP = "192.168.100.101/24"
 DISK = "Filesystem::/dev/sdb1::/srv::ext4"
@@ -57,8 +57,7 @@ def assert_valid(cib: Element, folder: Path) -> None:
     """Assert that crm_verify accepts the CIB."""
     path = folder / "cib.xml"
     path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-    result = subprocess.run(["crm_verify", "--xml-file", path, "-V"], capture_output=True, text=True, check=False)
-    assert (result.returncode, result.stderr) == (0, "")
+    assert_valid_cib(path)
 
 
 @pytest.mark.parametrize(
