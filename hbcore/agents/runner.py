@@ -20,7 +20,7 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
-from hbcore.agents import ocf, orphans, output, route
+from hbcore.agents import filesystem, ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import (
     AgentPaths,
@@ -129,6 +129,7 @@ class ResourceRunner:
         secrets: ArgumentResolver | None = None,
         prepare_unit_start: Callable[[], Awaitable[None]] | None = None,
         is_unmounted: Callable[[Resource], Awaitable[bool]] | None = None,
+        find_leftover_mount: Callable[[Resource], Awaitable[str]] | None = None,
         has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
@@ -149,11 +150,13 @@ class ResourceRunner:
             secrets: Fills in the parameters that are read from files.
             prepare_unit_start: Is awaited before the start of a unit or an init script.
             is_unmounted: Returns True for a Filesystem resource that is certainly not mounted.
+            find_leftover_mount: Returns the source of what is mounted on a Filesystem resource's directory, or "".
             has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
         self._has_systemd = has_systemd
         self._prepare_unit_start = prepare_unit_start
         self._is_unmounted = is_unmounted
+        self._find_leftover_mount = find_leftover_mount
         self._run_director = run_director
         self._find_full_disks = find_full_disks
         self.run_drbd = run_drbd
@@ -504,6 +507,8 @@ class ResourceRunner:
         if operation == "stop" and (unmounted := await self._confirm_unmounted(request)):
             return unmounted, None
         result = await self._execute_script(agent, request)
+        if operation == "stop" and result.outcome is OperationOutcome.OK:
+            result = await self._unmount_leftover(agent, request) or result
         claims_to_run = operation != "stop" and result.outcome in (OperationOutcome.OK, *RUNNING_OUTCOMES)
         if claims_to_run and (unmounted := await self._confirm_unmounted(request)):
             return unmounted, result
@@ -533,6 +538,15 @@ class ResourceRunner:
             return OperationOutcome.FAILED, "disk-start-without-mount", args
         outcome = OperationOutcome.OK if request.operation == "stop" else OperationOutcome.STOPPED
         return outcome, "disk-not-mounted", args
+
+    async def _unmount_leftover(self, agent: ResolvedAgent, request: effects.RunOperation) -> ScriptResult | None:
+        """Repeat the stop of a file system for whatever it has left on the mount point. Return None if nothing."""
+        if self._find_leftover_mount is None or not (source := await self._find_leftover_mount(request.resource)):
+            return None
+        aimed = filesystem.aim_at_mount(agent, source)
+        if aimed is None or await self._confirm_unmounted(request):  # another user's link may lead there by now
+            return None
+        return await self._execute_script(aimed, request)
 
     async def _confirm_uninstalled_unit(self, request: effects.RunOperation) -> OperationResult | None:
         """Return the result of a status or stop if a unit without a file has stopped, as when its package is removed.

@@ -298,11 +298,10 @@ async def is_unmounted(resource: Resource, accepted: BlockDevice | None = None) 
     if resource.filesystem is None or not directory or _find_mount(directory) is not None:
         return False
     _, configured, _ = resource.filesystem
-    output = await capture_output("realpath", "--canonicalize-missing", "--zero", "--", configured)  # may hang
+    target = await _resolve_links(configured)
     mounts = read_complete_mounts()
-    if output is None or mounts is None:
+    if not target or mounts is None:
         return False
-    target = output.decode("utf-8", "replace").removesuffix("\0")
     mount = _select_mount(mounts, target)
     if mount is None:
         return True
@@ -310,6 +309,21 @@ async def is_unmounted(resource: Resource, accepted: BlockDevice | None = None) 
         return False
     is_redirected = resolve_trusted_links(configured) != target
     return is_redirected and bool(_describe_wrong_mount(resource, mount))
+
+
+async def find_leftover_mount(resource: Resource) -> str:
+    """Return what is mounted where the directory of a Filesystem resource leads; "" if nothing is known to be."""
+    if resource.filesystem is None or not find_mount_point(resource):
+        return ""
+    _, configured, _ = resource.filesystem
+    mount = _find_mount(await _resolve_links(configured))
+    return "" if mount is None else mount.source
+
+
+async def _resolve_links(path: str) -> str:
+    """Return a path without symbolic links, or "" on failure. Another process does it, because a share may hang."""
+    output = await capture_output("realpath", "--canonicalize-missing", "--zero", "--", path)
+    return (output or b"").decode("utf-8", "replace").removesuffix("\0")
 
 
 def _find_mount(directory: str) -> MountEntry | None:
@@ -325,7 +339,7 @@ def _select_mount(mounts: Iterable[MountEntry], directory: str) -> MountEntry | 
 def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
     """Return a message if `mount` is certainly not the disk or share of a Filesystem resource; otherwise "".
 
-    The agent of Debian 12 takes any mount on its directory for its own.
+    Before resource-agents 4.15, the agent takes any mount on its directory for its own.
     """
     if mount is None or resource.filesystem is None:
         return ""

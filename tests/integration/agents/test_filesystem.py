@@ -5,8 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import pytest
 import pytest_asyncio
 
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.filesystem import aim_at_mount
+from hbcore.agents.lookup import ResolvedAgent
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.host.procfs import MAX_MOUNTINFO_BYTES, read_complete_mounts
 from hbcore.model.config import SECOND, Resource
@@ -53,6 +57,23 @@ async def test_mount_is_stopped_under_any_name(sandbox: RunnerSandbox) -> None:
         assert await run_operations(sandbox, directory) == MOUNTED
         assert has_run_stop(sandbox)
         (sandbox.directory / "ran-stop").unlink()
+
+
+async def test_stop_is_repeated_for_the_device_that_it_has_left_mounted(sandbox: RunnerSandbox) -> None:
+    """From resource-agents 4.15 on, the stock agent unmounts only the device that it is given."""
+    log = sandbox.directory / "devices"
+    (sandbox.directory / "ocf/resource.d/heartbeat").mkdir(parents=True)
+    sandbox.add_script("Filesystem", f'echo "$OCF_RESKEY_device" >>{log}', "ocf/resource.d/heartbeat")
+    for directory, devices in (("/proc", ["/dev/sdz", "proc"]), (sandbox.directory, [])):
+        log.write_text("")
+        resource = Resource("data", "ocf", "heartbeat:Filesystem", ("device=/dev/sdz", f"directory={directory}"))
+        assert (await sandbox.runner.run(1, resource, "stop", 30 * SECOND)).outcome is OperationOutcome.OK
+        assert log.read_text().split() == devices
+
+
+@pytest.mark.parametrize("source", ["", "-Ux", "a b", "$(x)", "x*", "/dev/sdz"])
+def test_stop_is_not_repeated_for_an_odd_source_or_the_same_one(source: str) -> None:
+    assert aim_at_mount(ResolvedAgent(AgentClass.OCF, Path("Filesystem"), ("device=/dev/sdz",)), source) is None
 
 
 async def test_agent_decides_if_the_directory_is_unknown(sandbox: RunnerSandbox) -> None:
