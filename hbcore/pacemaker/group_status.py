@@ -25,11 +25,12 @@ from hbcore.api.schema.status import (
     Protection,
     ResourceStatus,
 )
-from hbcore.config.parsers.haresources import is_secret
+from hbcore.config.parsers.haresources import ADDRESS_KINDS, is_secret
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import meta
 from hbcore.pacemaker.cib.attributes import parse_score
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role
+from hbcore.pacemaker.cib.parameters import ParameterIndex
 from hbcore.pacemaker.history import OperationRecord, parse_int
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import (
@@ -46,6 +47,13 @@ STONITH_PREFIX = "stonith:"
 MAX_DETAIL_CHARS = 200
 INFINITY = 1_000_000  # Pacemaker's INFINITY; a single fatal failure sets the fail count to it
 UNPROMOTED_ROLES = ("unpromoted", "slave")  # Pacemaker 2.1 renamed the roles
+ADDRESS_PARAMETERS = ("ip", "ipv6addr")
+# The stock agents' parameters that tell one resource from another of its kind, the most telling first.
+DETAIL_PARAMETERS = (
+    *("pcmk_host_list", "pcmk_host_map", *ADDRESS_PARAMETERS, "device", "directory", "drbd_resource", "vgname"),
+    *("volgrpname", "pool", "iqn", "target_iqn", "SID", "InstanceName", "pgdata", "datadir", "configfile", "config"),
+    *("host_list", "interface", "name", "image"),
+)
 STATE_PRECEDENCE: tuple[GroupState, ...] = ("blocked", "failed", "stopping", "starting")
 PENDING_STATES: Mapping[str, GroupState] = {  # by the role that crm_mon shows during an operation
     "starting": "starting",
@@ -63,6 +71,7 @@ class ResourceContext(Struct, frozen=True):
     operations: Mapping[str, list[OperationRecord]]
     causes: StopCauses
     definitions: Mapping[str, Element]  # from the CIB
+    parameters: ParameterIndex
     configured_operations: Mapping[str, list[Element]]
     fail_counts: Mapping[str, dict[str, int]]  # resource -> node -> count
     node_flags: Mapping[str, frozenset[str]]  # by node
@@ -85,6 +94,7 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         by_resource,
         collect_stop_causes(snapshot, operations, at),
         definitions,
+        ParameterIndex(snapshot.cib),
         meta.index_operations(definitions),
         _parse_fail_counts(snapshot.mon),
         flags,
@@ -514,13 +524,16 @@ def _build_resource(
     monitor = _classify_monitor(item, primitive, context) if state == "started" else ""
     if monitor:
         reasons.append(make_message(f"pcmk-monitor-{monitor}"))
+    agent = item.get("resource_agent", "")
+    parameters = context.parameters.read(primitive, context.node_attributes.get(scope or "", {}), context.at)
     return ResourceStatus(
         name=name,
-        agent=item.get("resource_agent", ""),
+        agent=agent,
         state=state,
         node=node,
         failcount=fail_count,
-        detail=_format_detail(primitive),
+        detail=_format_detail(parameters),
+        address=_get_address(agent, parameters),
         since=max((op.at for op in operations), default=None),
         reasons=reasons,
         monitor=monitor,
@@ -559,14 +572,18 @@ def _derive_state(item: Element, running: bool, fail_count: int) -> GroupState:
     return "failed" if fail_count else "stopped"
 
 
-def _format_detail(primitive: Element | None) -> str:
-    """Return the first parameter that is not a secret, with embedded passwords masked.
+def _format_detail(parameters: Mapping[str, str]) -> str:
+    """Return the value that best identifies a resource, with embedded passwords masked; "" if none is known to."""
+    public = {name: value for name, value in parameters.items() if value and not is_secret(f"{name}=")}
+    names = public if len(public) == 1 else DETAIL_PARAMETERS
+    return mask_secrets(next((public[name] for name in names if name in public), ""))[:MAX_DETAIL_CHARS]
 
-    The first parameter is usually the most informative: an address, a device or a file.
-    """
-    pairs = primitive.iterfind("instance_attributes/nvpair") if primitive is not None else ()
-    values = (pair.get("value", "") for pair in pairs if not is_secret(f"{pair.get('name')}="))
-    return mask_secrets(next(values, ""))[:MAX_DETAIL_CHARS]
+
+def _get_address(agent: str, parameters: Mapping[str, str]) -> str:
+    """Return `ResourceStatus.address`. Other agents have an `ip` too, such as those of fence devices."""
+    if agent.rpartition(":")[2] not in ADDRESS_KINDS:
+        return ""
+    return next(filter(None, map(parameters.get, ADDRESS_PARAMETERS)), "").partition("/")[0][:MAX_DETAIL_CHARS]
 
 
 def _parse_fail_counts(mon: Element) -> dict[str, dict[str, int]]:

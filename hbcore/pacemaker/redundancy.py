@@ -13,7 +13,6 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import FenceDeviceStatus, GroupStatus, ResourceStatus
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true, match_names
 from hbcore.pacemaker.group_status import STONITH_PREFIX, ResourceContext, get_resource_id
 from hbcore.pacemaker.quorum import build_quorum, forecast_quorum
@@ -107,7 +106,9 @@ def map_fence_devices(
             name = get_resource_id(item)
             if name not in states or item.state == "started":  # one instance of a cloned device suffices
                 states[name] = _describe_device(item)
-            if (targets := _read_targets(context.definitions.get(name))) is not None:
+            node_attributes = context.node_attributes.get(local_node, {})
+            parameters = context.parameters.read(context.definitions.get(name), node_attributes, context.at)
+            if (targets := _read_targets(parameters)) is not None:
                 covered[name] = [node for node in nodes if node.lower() in targets]
             elif find_placement_blocker(context.causes, [name, group.name], local_node, promoted=False):
                 covered[name] = nodes
@@ -155,9 +156,8 @@ def _list_levels(cib: Element, node: str, node_attributes: Mapping[str, str]) ->
     return [level.get("devices", "").split(",") for level in selected]
 
 
-def _read_targets(device: Element | None) -> set[str] | None:
+def _read_targets(parameters: Mapping[str, str]) -> set[str] | None:
     """Return the nodes in a device's static list, in lower case, or None if it has none (pacemaker-fenced(7))."""
-    parameters = attributes.read_values(device, "instance_attributes") if device is not None else {}
     if parameters.get("pcmk_host_check", "static-list") != "static-list":
         return None
     entries = " ".join(parameters.get(name, "") for name in ("pcmk_host_list", "pcmk_host_map"))

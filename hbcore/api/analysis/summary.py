@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 
 from hbcore.api.schema.status import (
@@ -16,8 +15,6 @@ from hbcore.api.schema.status import (
 )
 from hbcore.messages import format_message
 
-# With Pacemaker, the detail of a resource is its first parameter, which is usually but not always the address.
-_ADDRESS = re.compile(r"\d+(\.\d+){3}|[0-9A-Fa-f]*(:[0-9A-Fa-f]*){2,7}")
 _CHECK_STATES_WORST_FIRST: tuple[CheckState, ...] = ("failing", "unknown", "follower", "passing")
 
 
@@ -55,10 +52,7 @@ def get_node_state(node: NodeStatus) -> str:
 
 def get_address(resource: ResourceStatus) -> str:
     """Return the virtual IP address that a resource manages, or "" if it is another kind of resource."""
-    if resource.agent == "address":
-        return resource.name
-    is_address_agent = resource.agent.endswith((":IPaddr2", ":IPaddr", ":IPv6addr"))
-    return resource.detail if is_address_agent and _ADDRESS.fullmatch(resource.detail) else ""
+    return resource.name if resource.agent == "address" else resource.address
 
 
 def list_addresses(group: GroupStatus) -> list[str]:

@@ -277,6 +277,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
         disabled: It is stopped because it, or a resource before it, is disabled in the configuration.
         monitor: With Pacemaker, why a failure of the running resource would go unnoticed: "disabled" if a recurring
             monitor for its role is disabled, or "missing" if there is none. Otherwise "".
+        address: With Pacemaker, the virtual IP address that it manages; "" if it is another kind of resource.
     """
 
     TEXT_FIELD: ClassVar[str] = "detail"
@@ -292,6 +293,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     reasons: list[Message] = []
     disabled: bool = False
     monitor: MonitorGap = ""
+    address: str = ""
 
 
 class CheckStatus(TextStruct, frozen=True, kw_only=True):

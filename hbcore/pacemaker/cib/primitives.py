@@ -18,6 +18,7 @@ from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import WRAPPER_PARAMETERS
+from hbcore.pacemaker.cib import attributes
 
 # The commonly used classes from `crm_resource --list-standards`.
 RESOURCE_CLASSES = ("ocf", "systemd", "lsb", "stonith", "service")
@@ -180,12 +181,8 @@ def set_parameters(primitive: Element, parameters: Mapping[str, str]) -> None:
 
 
 def _list_attribute_sets(primitive: Element) -> list[Element]:
-    """Return the primitive's own unconditional `instance_attributes`, without sets that have a rule or are shared."""
-    return [
-        attribute_set
-        for attribute_set in primitive.findall("instance_attributes")
-        if attribute_set.find("rule") is None and attribute_set.get("id")
-    ]
+    """Return the primitive's own `instance_attributes` by precedence, without sets that have a rule or are shared."""
+    return attributes.list_sets(primitive, "instance_attributes")
 
 
 def _index_nvpairs(primitive: Element) -> dict[str, Element]:

@@ -201,12 +201,15 @@ def test_rows_have_the_values_of_nodes_groups_and_resources() -> None:
     ]
 
 
-def test_pacemaker_address_is_shown_only_if_the_detail_is_one() -> None:
+def test_pacemaker_address_is_never_taken_from_the_detail() -> None:
     status = healthy_status()
-    for value, shown in (("10.0.0.7", True), ("fd00::7", True), ("eth0.100", False)):
-        resource = msgspec.structs.replace(status.groups[0].resources[1], agent="ocf:heartbeat:IPaddr2", detail=value)
-        group = msgspec.structs.replace(status.groups[0], resources=[resource])
-        assert (value in group_rows(msgspec.structs.replace(status, groups=[group]))[0].text) is shown
+    resource = msgspec.structs.replace(status.groups[0].resources[1], agent="ocf:heartbeat:IPaddr2", detail="10.0.0.9")
+    for address in ("10.0.0.7", "fd00::7", ""):
+        group = msgspec.structs.replace(
+            status.groups[0], resources=[msgspec.structs.replace(resource, address=address)]
+        )
+        text = group_rows(msgspec.structs.replace(status, groups=[group]))[0].text
+        assert address in text and "10.0.0.9" not in text
 
 
 def test_cached_rows_follow_the_uptime_and_the_check() -> None:
