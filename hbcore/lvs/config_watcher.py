@@ -15,6 +15,7 @@ from pathlib import Path
 from hbcore.api.schema.base import Message
 from hbcore.config.lvs import load
 from hbcore.config.lvs.model import DirectorConfig
+from hbcore.config.refusals import enforce_refusals
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Severity
@@ -35,6 +36,7 @@ class LvsConfigWatcher:
         self.file = file
         self.config: DirectorConfig | None = None
         self.errors: list[Message] = []
+        self._accepted_problems: tuple[Problem, ...] = ()
         self._polled_signature: object = None
         self._loaded_signature: object = None
 
@@ -87,11 +89,17 @@ class LvsConfigWatcher:
                 self._accept(config, problems)
         elif self._store and self.config is not None and not self.file.exists():
             return  # a version has removed the load balancer with its file, so this process is about to end
-        self._accept(*load.load(self.file.parent, self.file.name))
+        config, problems = load.load(self.file.parent, self.file.name)
+        if self.config is not None:  # an edit that no command has checked
+            problems = tuple(enforce_refusals(problems, self._accepted_problems))
+        self._accept(config, problems)
 
     def _accept(self, config: DirectorConfig, problems: tuple[Problem, ...]) -> None:
         self.errors = [self._to_message(problem) for problem in problems if problem.severity is Severity.ERROR]
-        if not self.errors and config != self.config:
+        if self.errors:
+            return
+        self._accepted_problems = problems
+        if config != self.config:
             self.config = config
 
     def _to_message(self, problem: Problem) -> Message:

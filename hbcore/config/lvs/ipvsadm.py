@@ -7,10 +7,12 @@ raises an exception.
 from __future__ import annotations
 
 import shlex
+from collections import defaultdict
 
 from msgspec.structs import replace
 
 from hbcore.config.lvs.ldirectord import MAX_FWMARK, parse_endpoint, parse_netmask
+from hbcore.config.lvs.limits import ExpansionBudget
 from hbcore.config.lvs.model import (
     DirectorConfig,
     ForwardingMethod,
@@ -52,23 +54,32 @@ FLAGS = (*SERVICE_COMMANDS, *SERVER_COMMANDS, *FORWARDING_METHODS, "-o", "-6")
 VALUE_OPTIONS = (*PROTOCOLS, "-s", "-M", "-b", "-r", "-w", "-x", "-y")
 DEFAULT_PERSISTENCE_S = 300
 ServiceKey = tuple[str, LvsEndpoint | int]
+ServersByService = defaultdict[ServiceKey, dict[LvsEndpoint, RealServerConfig]]
 
 
 def parse(text: str, file: str = "ipvsadm") -> tuple[DirectorConfig, tuple[Problem, ...]]:
     """Parse ipvsadm rules, and return the valid services and the problems, sorted by line."""
     report = ProblemReport(file)
     services: dict[ServiceKey, VirtualServiceConfig] = {}
+    servers: ServersByService = defaultdict(dict)
+    budget = ExpansionBudget(report)
     for line in iter_lines(text, report, quoted=True):
         if line.body:
-            failure = _apply_rule(line, services)
+            failure = _apply_rule(line, services, servers, budget)
             if failure is not None:
                 report.error(line.number, failure.code, **dict(failure.args))
     if not services and not report.has_errors:
         report.error(0, "ipvsadm-empty")
-    return DirectorConfig(tuple(services.values())), report.finish()
+    virtuals = (replace(virtual, real_servers=tuple(servers[key].values())) for key, virtual in services.items())
+    return DirectorConfig(tuple(virtuals)), report.finish()
 
 
-def _apply_rule(line: ConfigLine, services: dict[ServiceKey, VirtualServiceConfig]) -> ParseFailure | None:
+def _apply_rule(
+    line: ConfigLine,
+    services: dict[ServiceKey, VirtualServiceConfig],
+    servers: ServersByService,
+    budget: ExpansionBudget,
+) -> ParseFailure | None:
     options = _parse_options(line.body)
     if isinstance(options, ParseFailure):
         return options
@@ -79,15 +90,16 @@ def _apply_rule(line: ConfigLine, services: dict[ServiceKey, VirtualServiceConfi
         virtual = _parse_service(line.number, key, options)
         if isinstance(virtual, ParseFailure):
             return virtual
-        services[key] = replace(virtual, real_servers=services[key].real_servers if key in services else ())
+        services[key] = virtual
         return None
     if key not in services:
         return make_failure("ipvsadm-no-service", value=options[next(item for item in PROTOCOLS if item in options)])
     real = _parse_server(line.number, options)
     if isinstance(real, ParseFailure):
         return real
-    others = tuple(item for item in services[key].real_servers if item.endpoint != real.endpoint)
-    services[key] = replace(services[key], real_servers=(*others, real))
+    budget.count_servers(line.number, 1)
+    servers[key].pop(real.endpoint, None)  # an edited server takes the position of its last rule
+    servers[key][real.endpoint] = real
     return None
 
 

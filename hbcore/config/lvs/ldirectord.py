@@ -11,13 +11,15 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from itertools import islice
 from typing import Any
 
 from msgspec import Struct, field
 from msgspec.structs import fields, replace
 
+from hbcore.config.lvs.limits import ExpansionBudget
 from hbcore.config.lvs.model import (
     DirectorConfig,
     ForwardingMethod,
@@ -28,7 +30,6 @@ from hbcore.config.lvs.model import (
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
 from hbcore.config.syntax.values import ParseFailure, make_failure
-from hbcore.file_text import encode_text
 from hbcore.model.config import Problem
 
 MAX_RANGE_SERVERS = 1024  # the most real servers in one FIRST->LAST range
@@ -101,17 +102,6 @@ def _parse_checktype(word: str) -> object:
     return word if word in CHECK_TYPES else make_failure("not-one-of", value=word, allowed=allowed)
 
 
-def _parse_pattern(word: str) -> str | ParseFailure:
-    """Validate a regular expression. ldirectord uses Perl syntax."""
-    import regex  # slow to load, and every edit imports this module
-
-    try:
-        regex.compile(encode_text(word))
-    except (regex.error, OverflowError, RecursionError) as error:
-        return make_failure("lvs-pattern", value=word, reason=str(error))
-    return word
-
-
 def parse_netmask(word: str) -> int | ParseFailure:
     """Return the prefix length of a netmask, which is a dotted quad for IPv4 and a number for IPv6."""
     if word.isdigit():
@@ -141,7 +131,7 @@ SERVICE_OPTIONS: dict[str, Callable[[str], object]] = {
     "checkcommand": _parse_command,
     "checkport": _make_int_parser(1, 65535),
     "request": _parse_text,
-    "receive": _parse_pattern,
+    "receive": _parse_text,  # validated by the `ExpansionBudget`
     "httpmethod": lambda word: _make_choice_parser("GET", "HEAD")(word.upper()),
     "virtualhost": _parse_text,
     "login": _parse_text,
@@ -208,8 +198,12 @@ class LdirectordSection(Struct):
     indent: int = -1
     options: dict[str, Any] = field(default_factory=dict)
     line_by_option: dict[str, int] = field(default_factory=dict)
-    real_servers: list[RealServerConfig] = field(default_factory=list)
+    server_by_endpoint: dict[LvsEndpoint, RealServerConfig] = field(default_factory=dict)
     invalid: bool = False  # its `virtual=` line is invalid; the options are validated and then discarded
+
+    @property
+    def real_servers(self) -> tuple[RealServerConfig, ...]:
+        return tuple(self.server_by_endpoint.values())
 
 
 def parse(text: str, file: str = "ldirectord.cf") -> tuple[DirectorConfig, tuple[Problem, ...]]:
@@ -228,6 +222,7 @@ class _LdirectordParser:
 
     def __init__(self, report: ProblemReport) -> None:
         self.report = report
+        self.budget = ExpansionBudget(report)
         self.global_section = LdirectordSection()
         self.services: list[LdirectordSection] = []
 
@@ -290,9 +285,11 @@ class _LdirectordParser:
             self._add_real_servers(line, value, section, ipv6=option.endswith("6"))
             return
         if option in FALLBACK_KEYS:
-            servers = _parse_servers(value, line.number, fallback=True, ipv6=option.endswith("6"))
+            servers = _parse_servers(value, line.number, self.budget, fallback=True, ipv6=option.endswith("6"))
             parsed: object = servers if isinstance(servers, ParseFailure) else servers[0]
             option = "fallback" if section is not self.global_section else option
+        elif option == "receive":
+            parsed = self.budget.parse_pattern(line.number, value)
         else:
             parsed = (SERVICE_OPTIONS | COMMON_OPTIONS | GLOBAL_OPTIONS)[option](value)
         if isinstance(parsed, ParseFailure):
@@ -304,16 +301,16 @@ class _LdirectordParser:
         section.options[option] = parsed
 
     def _add_real_servers(self, line: ConfigLine, value: str, section: LdirectordSection, *, ipv6: bool) -> None:
-        servers = _parse_servers(value, line.number, ipv6=ipv6)
+        servers = _parse_servers(value, line.number, self.budget, ipv6=ipv6)
         if isinstance(servers, ParseFailure):
             self._report_failure(line, "real", servers)
             return
-        line_by_endpoint = {real.endpoint: real.line for real in section.real_servers}
-        if duplicate := next((real.endpoint for real in servers if real.endpoint in line_by_endpoint), None):
-            self.report.warning(
-                line.number, "lvs-real-duplicate", host=duplicate.host, other=line_by_endpoint[duplicate]
-            )
-        section.real_servers += (real for real in servers if real.endpoint not in line_by_endpoint)
+        self.budget.count_servers(line.number, len(servers))
+        known = section.server_by_endpoint
+        if duplicate := next((real.endpoint for real in servers if real.endpoint in known), None):
+            self.report.warning(line.number, "lvs-real-duplicate", host=duplicate.host, other=known[duplicate].line)
+        for real in servers:
+            known.setdefault(real.endpoint, real)
 
     def _report_failure(self, line: ConfigLine, option: str, failure: ParseFailure) -> None:
         code, args = failure.code, dict(failure.args)
@@ -359,7 +356,7 @@ class _LdirectordParser:
         options["timeout"] = self._resolve_timeout(section, checktype in CHECKTIMEOUT_TYPES)
         field_names = {info.name for info in fields(VirtualServiceConfig)}
         return replace(
-            VirtualServiceConfig(section.line, real_servers=tuple(section.real_servers)),
+            VirtualServiceConfig(section.line, real_servers=section.real_servers),
             **{k: v for k, v in options.items() if k in field_names},
         )
 
@@ -457,7 +454,7 @@ def _apply_family(endpoint: LvsEndpoint | ParseFailure, ipv6: bool) -> LvsEndpoi
 
 
 def _parse_servers(
-    value: str, line: int, *, fallback: bool = False, ipv6: bool = False
+    value: str, line: int, budget: ExpansionBudget, *, fallback: bool = False, ipv6: bool = False
 ) -> list[RealServerConfig] | ParseFailure:
     """Parse the value of a `real` or `fallback` option.
 
@@ -480,7 +477,7 @@ def _parse_servers(
     if len(quoted) not in (0, 2):
         return make_failure("lvs-request-without-response", value=quoted[0])
     if quoted:
-        options |= {"request": quoted[0], "receive": _parse_pattern(quoted[1])}
+        options |= {"request": quoted[0], "receive": budget.parse_pattern(line, quoted[1])}
     for part in (part for part in parts if not part.startswith('"')):
         name = {"l:": "lower", "u:": "upper"}.get(part[:2])
         if name is None:
@@ -489,16 +486,16 @@ def _parse_servers(
     failure = next((option for option in options.values() if isinstance(option, ParseFailure)), None)
     return failure or [
         RealServerConfig(replace(endpoint, ipv6=ipv6 and ":" not in endpoint.host), line, **options)
-        for endpoint in endpoints
+        for endpoint in islice(endpoints, 1 if fallback else budget.expandable_servers)
     ]
 
 
-def _parse_range(word: str) -> list[LvsEndpoint] | ParseFailure:
+def _parse_range(word: str) -> Iterator[LvsEndpoint] | ParseFailure:
     """Parse one endpoint, or expand a FIRST->LAST range of IPv4 addresses or numbered host names."""
     start, arrow, end = word.partition("->")
     first = parse_endpoint(start)
     if isinstance(first, ParseFailure) or not arrow:
-        return first if isinstance(first, ParseFailure) else [first]
+        return first if isinstance(first, ParseFailure) else iter([first])
     last = parse_endpoint(end)
     if isinstance(last, ParseFailure):
         return last
@@ -514,4 +511,4 @@ def _parse_range(word: str) -> list[LvsEndpoint] | ParseFailure:
         hosts = (str(IPv4Address(ip)) for ip in range(low, high + 1))
     if not 0 <= high - low < MAX_RANGE_SERVERS:
         return make_failure("lvs-range-size", value=word, limit=MAX_RANGE_SERVERS)
-    return [LvsEndpoint(host, last.port) for host in hosts]
+    return (LvsEndpoint(host, last.port) for host in hosts)

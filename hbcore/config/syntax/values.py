@@ -272,7 +272,8 @@ def lookup_host(name: str, *, ipv6: bool) -> str | None:
 def _read_services(path: Path = Path("/etc/services")) -> dict[str, int]:
     """Return the port for each service name and alias in a services(5) file."""
     try:
-        text = path.read_text("utf-8", "replace")
+        with path.open(encoding="utf-8", errors="replace") as file:
+            text = file.read(MAX_HOSTS_CHARS)
     except OSError:
         return {}
     ports: dict[str, int] = {}

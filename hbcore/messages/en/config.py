@@ -745,6 +745,11 @@ LDIRECTORD = {
     "connection: set one, such as `service=http`",
     "lvs-only-ping": "no port to check is configured, so a server is considered healthy if it answers a ping: set "
     "one, such as `checkport=80`",
+    "lvs-too-many-servers": "the file lists more than {limit} real servers: narrow its ranges, or remove some",
+    "lvs-ranges-cut": "the file lists {limit} real servers by this line, so further ranges give only their first one: "
+    "narrow the ranges",
+    "lvs-pattern-too-large": "with {value}, the file's regular expressions exceed {limit} elements: use fewer or "
+    "smaller repetitions",
     "lvs-pattern": "{value} is not a valid regular expression: {reason}",
     "lvs-needs-login": "the {service} check requires credentials: add `login=NAME` and `passwd=PASSWORD`",
     "lvs-needs-request": 'the {service} check requires a request: add `request="{example}"`',
