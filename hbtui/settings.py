@@ -58,8 +58,8 @@ def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
     """
     try:
         lines = _read_lines(path)
-    except OSError as error:
-        return TuiSettings(errors=[f"{path}: {error.strerror}"])
+    except OSError as failure:
+        return TuiSettings(errors=[f"{path}: {failure.strerror}"])
     settings = TuiSettings()
     for number, line in enumerate(lines, 1):
         tokens = _split_line(line)

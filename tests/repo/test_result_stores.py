@@ -84,7 +84,7 @@ def test_bench_page_reports_a_failed_measurement() -> None:
 
 def read_cells(path: Path) -> dict[tuple[str, str], str]:
     """Return the cells of a page's tables, by the first cell of their row and the title of their column."""
-    cells = {}
+    cells: dict[tuple[str, str], str] = {}
     for table in re.findall(r"(?:^\|.*\n)+", path.read_text(), re.MULTILINE):
         titles, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
         cells |= {(row[0], title): cell for row in rows for title, cell in zip(titles, row, strict=False)}
