@@ -93,7 +93,7 @@ chaos: ## inject random faults into two real clusters and check a shared write l
 
 differential: ## compare the engine with Pacemaker's scheduler in 2,000 generated cases (10 min; ARGS="SEED --shrink")
 	@scripts/setup test-system
-	@$(BIN)/python -m tests.tools.$@ $(ARGS)
+	@$(BIN)/python -m tests.tools.differential $(ARGS)
 
 bench: ## compare with keepalived and Pacemaker; writes a page to build/measurements (root, on an idle machine; 14 min; resumes)
 	@scripts/setup bench
@@ -127,7 +127,7 @@ publish: check-tag ## create the GitHub release of TAG with the files of `make d
 
 installed: ## test each way to install, and Debian's own services under faults, on clean systems (root; ARGS=--help lists the parts)
 	@scripts/setup clean-systems
-	@$(BIN)/python -m tests.tools.$@ $(ARGS)
+	@$(BIN)/python -m tests.tools.installed $(ARGS)
 
 lint: ## ruff, mypy --strict and the import contracts
 	@scripts/setup test

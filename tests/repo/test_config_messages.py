@@ -91,7 +91,7 @@ def message_calls() -> Iterator[tuple[str, set[str], bool]]:
             if not isinstance(node, ast.Call):
                 continue
             name = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
-            index = {"error": 1, "warning": 1, "note": 1, "make_failure": 0}.get(name)
+            index = {"error": 1, "refuse": 1, "warning": 1, "note": 1, "make_failure": 0}.get(name)
             if index is None or len(node.args) <= index:
                 continue
             arguments = {keyword.arg for keyword in node.keywords if keyword.arg is not None}
