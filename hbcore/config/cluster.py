@@ -130,6 +130,7 @@ def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterCo
         applied_defaults=defaults,
         respawn=parsed.ha_cf.respawn,
         trusts_arp=not parsed.yaml.untrusted_arp_line,
+        is_never_paused=parsed.yaml.is_never_paused,
         pair_watchdog=parsed.yaml.pair_watchdog,
     )
     # Storage fencing leaves the machine running, so it does not prove that its addresses are free.

@@ -58,6 +58,7 @@ def build_schema() -> Schema:
         arp_replies=_choice(hbcore_yaml.ARP_REPLIES_CHOICES),
         fencing=_mapping(_one_or_list(_ref("fence_entry"))),
         pair_watchdog={"type": "string", "pattern": f"^({hbcore_yaml.PAIR_WATCHDOG_VALUE.pattern})$"},
+        vm_pauses=_choice(hbcore_yaml.VM_PAUSES_CHOICES),
         alerts=_record(
             alert_targets.ALERT_KEYS,
             required=["to"],

@@ -222,7 +222,7 @@ def _is_armed(state: EngineState, group: Group) -> bool:
         return False
     if not state.uses_majority or (state.quorum_forced and group.exclusive):  # the watchdog is fed without votes
         return False
-    return not state.pulse.watchdog_error if group.exclusive else group.gated and not state.pulse.guard_error
+    return state.is_watchdog_proof(group) if group.exclusive else group.gated and not state.pulse.guard_error
 
 
 def _build_lease(state: EngineState, group: Group) -> HeldLease | None:

@@ -785,6 +785,10 @@ class EngineState:
                 return node
         return ""
 
+    def is_watchdog_proof(self, group: Group) -> bool:
+        """True if a majority may rely on this node's watchdog to end the exclusive group in time."""
+        return not self.pulse.watchdog_error and not group.environment.may_be_paused
+
     def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
         """True if a ping target that answers only other nodes justifies moving the group away from this node.
 

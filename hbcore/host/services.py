@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import os
 import re
 import shlex
@@ -80,13 +81,14 @@ def has_systemd(root: Path = ROOT) -> bool:
     return (root / "run/systemd/system").is_dir()  # sd_booted(3)
 
 
-def is_virtual_machine() -> bool:
-    """True if systemd-detect-virt(1) finds a hypervisor. False if it finds none, or cannot be run."""
+@functools.cache
+def is_virtual_machine() -> bool | None:
+    """Return whether systemd-detect-virt(1) finds a hypervisor, or None if it cannot be run."""
     command = ["systemd-detect-virt", "--vm", "--quiet"]
     try:
         return subprocess.run(command, capture_output=True, timeout=QUERY_TIMEOUT_S, check=False).returncode == 0
     except (OSError, subprocess.TimeoutExpired):
-        return False
+        return None
 
 
 def query_units(names: Iterable[str]) -> dict[str, SystemdUnit]:

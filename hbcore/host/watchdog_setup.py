@@ -18,7 +18,9 @@ from msgspec import Struct
 
 from hbcore.host import watchdog_devices as devices
 from hbcore.host.procfs import ROOT, list_directory, list_processes, read_text
-from hbcore.host.services import has_systemd
+from hbcore.host.services import has_systemd, is_virtual_machine
+from hbcore.model.config import ClusterConfig
+from hbcore.paths import LAB_MARKER
 
 DEVICE_PATH = re.compile(r"/dev/watchdog[0-9]*")
 # These open a watchdog when they need it, so an idle device proves nothing: Patroni does so only on its leader.
@@ -71,6 +73,16 @@ def load_softdog(device: str, root: Path = ROOT) -> bool:
         with contextlib.suppress(OSError):
             (root / devices.SOFTDOG_RECORD).write_text(devices.identify_softdog(added[0], root))
     return True
+
+
+def is_watchdog_unsound(config: ClusterConfig, node: str) -> bool:
+    """True if the other nodes would take this host's watchdog for proof, although it could be paused with the host.
+
+    A host that is not known to be physical counts as a virtual machine. The nodes of the lab never open a watchdog.
+    """
+    if config.is_never_paused or config.fence_method(node) != "watchdog" or os.path.exists(LAB_MARKER):
+        return False
+    return is_virtual_machine() is not False
 
 
 def _find_refusal(root: Path) -> WatchdogChoice | None:

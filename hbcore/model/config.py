@@ -800,6 +800,7 @@ class ClusterConfig(Struct, frozen=True):
     version: ConfigVersion = ConfigVersion()  # not part of any digest
     trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
     overrides: tuple[Override, ...] = ()  # committed with the version (docs/decisions/0061); not part of any digest
+    is_never_paused: bool = False  # `vm_pauses: never`, which lets the watchdog of a virtual machine be proof
     pair_watchdog: str = ""  # path of a watchdog device that only a fenced pair uses; see `hbcore.model.watchdog`
 
     @property
@@ -1003,6 +1004,7 @@ class ClusterConfig(Struct, frozen=True):
                 "alerts": [target.to for target in self.alerts],
                 "fencing": [(device.secrets, device.timeout_ns, device.reboot) for device in self.fencing],
                 **_omit_empty({"accepted-risks": self.accepted_risks, "pair-watchdog": self.pair_watchdog}),
+                **_omit_empty({"never-paused": self.is_never_paused}),
             }
         )
 

@@ -66,6 +66,7 @@ class GroupEnvironment(Struct, frozen=True):
         address_devices: (address, interface) for each of the group's addresses that is not on `device`.
         has_address: One of the group's addresses is configured on this host, by hbcored or anyone else.
         has_unlisted_disk: The group needs a disk that the `devices` of a storage fence device omit.
+        may_be_paused: This host's watchdog must not be offered as proof, because it could be paused with the host.
     """
 
     group: str
@@ -77,6 +78,7 @@ class GroupEnvironment(Struct, frozen=True):
     address_devices: tuple[tuple[str, str], ...] = ()
     has_address: bool = False
     has_unlisted_disk: bool = False
+    may_be_paused: bool = False
 
     def device_of(self, ip: str) -> str:
         """Return the interface for one of the group's addresses."""

@@ -41,6 +41,7 @@ NOT_IN_DIGEST = {
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
     *("version", "overrides"),  # heartbeats carry them separately
     "pair_watchdog",  # no node relies on that of its peer
+    "is_never_paused",  # each node tells its peers whether they may rely on its watchdog
     "fencing.covered_groups",  # follows from the groups and the other settings of the device
     "accepted_risks",  # must not affect the engine, which compares the digests
     # only record where a setting came from

@@ -152,6 +152,12 @@ def _render_top_level_table(config: ClusterConfig) -> str:
             "The [watchdog of a fenced pair](fencing.md#the-watchdog-of-a-pair). Other clusters ignore it. "
             "`hbctl cluster setup` and `hbctl fence add` set it, unless it is `off`",
         ),
+        "vm_pauses": (
+            _format_literals(hbcore_yaml.VM_PAUSES_CHOICES),
+            "`never`" if config.is_never_paused else "`possible`",
+            "`never` states that no node is ever paused, suspended or restored with its memory. Only then is the "
+            "[watchdog](fencing.md#fencing-by-watchdog) of a virtual machine proof",
+        ),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),
         "groups": ("mapping", NO_DEFAULT, "The [options of each group](#groups)"),

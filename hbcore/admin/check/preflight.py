@@ -179,7 +179,7 @@ def _add_host_problems(
     problems += network.find_problems(draft, local_config.groups, options.proc)
     problems += mounts.find_problems(local_config)
     problems += secrets.check_credential(draft, options.config_dir, options.node)
-    problems += fence_agents.find_problems(local_config)
+    problems += fence_agents.find_problems(local_config, options.node)
     problems += secrets.find_unusable_files(draft, options.config_dir, options.node)
     if not any(group.all_checks or group.hooks for group in local_config.groups):
         return

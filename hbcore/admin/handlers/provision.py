@@ -65,7 +65,7 @@ def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
         is_root=is_root,
         is_pacemaker=context.is_pacemaker,
         has_systemd=has_systemd(),
-        is_virtual_machine=is_virtual_machine(),
+        is_virtual_machine=bool(is_virtual_machine()),
         daemon_running=is_root and bool(service.find_pid()),
         gateway=route[0] if route else "",
         subnets=list(_list_subnets()),

@@ -28,13 +28,14 @@ KEYS = (
     "arp_replies",
     "watchdog",
     "pair_watchdog",
+    "vm_pauses",
     "logfile",
     "debugfile",
     "logfacility",
     "udpport",
     "baud",
 )
-_YAML_KEYS = ("profile", "guard", "arp_replies", "pair_watchdog")  # at the top level of hbcore.yaml
+_YAML_KEYS = ("profile", "guard", "arp_replies", "pair_watchdog", "vm_pauses")  # at the top level of hbcore.yaml
 _PROFILE_TIMERS = ("keepalive", "deadtime")  # a profile fixes these
 
 
@@ -69,6 +70,7 @@ class SettingsEditor(Struct):
             "auto_failback": "on" if config.auto_failback else "off",
             "guard": values["guard"] or GuardMode.AUTO.value,
             "arp_replies": "trusted" if config.trusts_arp else "untrusted",
+            "vm_pauses": "never" if config.is_never_paused else "possible",
         }
 
     def set_values(self, key: str, values: Sequence[str]) -> None:

@@ -95,6 +95,7 @@ TOP_LEVEL_KEYS = (
     "arp_replies",
     "fencing",
     "pair_watchdog",
+    "vm_pauses",
     "alerts",
     "checks",
     "groups",
@@ -115,6 +116,7 @@ POLICY_KEYS = (*POLICY_TIME_FIELDS, "restarts", "on_fail", *POLICY_FLAGS, "check
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = GROUP_OPTIONS["guard"].choices
 QUORUM_CHOICES = ("auto", "majority")
+VM_PAUSES_CHOICES = ("possible", "never")
 ARP_REPLIES_CHOICES = ("trusted", "untrusted")
 PAIR_WATCHDOG_VALUE = re.compile(r"off|/dev/watchdog[0-9]*")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
@@ -191,6 +193,7 @@ class HbcoreYaml(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()
     untrusted_arp_line: int = 0  # the line of `arp_replies: untrusted`, or 0 if it is not set
     pair_watchdog: str = ""  # "" if it is off or not set
+    is_never_paused: bool = False
 
 
 @functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
@@ -239,6 +242,7 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
         accepted_risks.parse(entries, report),
         arp_replies_line if arp_replies == "untrusted" else 0,
         _parse_pair_watchdog(entries.get("pair_watchdog"), report),
+        parse_choice(entries, "vm_pauses", VM_PAUSES_CHOICES, report)[0] == "never",
     )
 
 

@@ -29,7 +29,7 @@ def plan_gates(groups: Sequence[GroupDef], units: Mapping[Resource, str]) -> dic
         for resource in (*group.resources, *group.disabled):
             gate = _NO_GATE
             if group.exclusive and not resource.policy.per_node:
-                gate = UnitGate(resource.agent == "systemd", frozenset(mount_points))
+                gate = UnitGate(needs_permit=True, mount_points=frozenset(mount_points))
             other = by_service.get(resource.service_id, gate)
             needs_permit = gate.needs_permit and other.needs_permit
             by_service[resource.service_id] = UnitGate(needs_permit, gate.mount_points & other.mount_points)

@@ -44,7 +44,7 @@ class UnitGateDriver:
         self._paths = paths
         self._owns_gates = has_systemd() and runtime_dir.resolve() == unit_gates.PERMIT_DIR.parent
         self._definitions: Sequence[GroupDef] = ()
-        self._groups: list[str] = []  # those with a `systemd:` resource
+        self._groups: list[str] = []  # those with a resource that may have a unit
         self._units: Mapping[Resource, str] = {}
         self._permits: set[str] | None = None  # as last written
         self._changed = asyncio.Event()
@@ -54,7 +54,7 @@ class UnitGateDriver:
     def set_definitions(self, definitions: Sequence[GroupDef]) -> None:
         """Have the gates installed for the active and the configured definitions of all groups."""
         self._definitions = () if self._state.is_witness else definitions
-        self._groups = list({group.name for group in self._definitions if _list_units(group)})
+        self._groups = list({group.name for group in self._definitions if _may_have_units(group)})
         self._install_deadline_s = asyncio.get_running_loop().time() + INSTALL_TIMEOUT_S
         self._installed.clear()
         self._changed.set()
@@ -125,15 +125,22 @@ class UnitGateDriver:
         is_owner = maintenance is not None and maintenance.owner == self._state.node_name
         is_leaving_standby = self._state.membership.leaving and not is_owner and not group.lifecycle.has_run
         if (group.frozen or maintenance is not None) and not is_leaving_standby:
-            yield from (unit for unit in _list_units(group.definition) if is_owner or not unit.endswith(".mount"))
+            units = map(self._get_unit, (*group.definition.resources, *group.definition.disabled))
+            yield from (unit for unit in units if unit and (is_owner or not unit.endswith(".mount")))
         follows_starting_unit = False
         for entry in group.lifecycle.resources:
             is_managed = entry.record in (RecordStage.STARTING, RecordStage.STARTED)
-            if entry.resource.agent == "systemd" and (is_managed or follows_starting_unit):
-                yield entry.resource.kind
-            if entry.state is ResourcePhase.STARTING and entry.resource in self._units:
-                follows_starting_unit = True
+            if unit := self._get_unit(entry.resource):
+                if is_managed or follows_starting_unit:
+                    yield unit
+                follows_starting_unit |= entry.state is ResourcePhase.STARTING
+
+    def _get_unit(self, resource: Resource) -> str:
+        """Return the resource's unit, or "". That of an init script is known only once a poll has found the script."""
+        return resource.kind if resource.agent == "systemd" else self._units.get(resource, "")
 
 
-def _list_units(group: GroupDef) -> list[str]:
-    return [resource.kind for resource in (*group.resources, *group.disabled) if resource.agent == "systemd"]
+def _may_have_units(group: GroupDef) -> bool:
+    return any(
+        resource.agent == "systemd" or resource.may_be_script for resource in (*group.resources, *group.disabled)
+    )

@@ -55,6 +55,7 @@ def gather(
     disk_locked: bool = False,
     lacks_key: bool = False,
     lacks_sbd: bool = False,
+    may_be_paused: bool = False,
     held_groups: Collection[str] = (),
     unlisted_groups: Collection[str] = (),
     awaited_disks: Collection[str] = (),
@@ -70,6 +71,7 @@ def gather(
             exclusive groups.
         lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
         lacks_sbd: This node is fenced through sbd, which is not running. That blocks exclusive groups.
+        may_be_paused: See `GroupEnvironment`.
         held_groups: See `ConfigFollower.held_groups`.
         unlisted_groups: The groups with a disk that a storage fence device omits.
         awaited_disks: See `ScsiKeyMonitor.awaited_disks`.
@@ -90,7 +92,7 @@ def gather(
             environment = replace(environment, problem=DISK_LOCKED)
         if lacks_sbd and group.exclusive and not environment.problem:
             environment = replace(environment, problem=SBD_STOPPED)
-        groups.append(environment)
+        groups.append(replace(environment, may_be_paused=may_be_paused))
         placements += group_placements
     interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
     missing_devices = find_missing_devices(config, definitions, host.device_names)

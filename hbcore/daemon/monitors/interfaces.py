@@ -20,6 +20,7 @@ from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import AddressEvent, InterfaceEvent
 from hbcore.host.sbd import SbdProcess
+from hbcore.host.watchdog_setup import is_watchdog_unsound
 from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.effects import LogEvent
@@ -125,6 +126,7 @@ class InterfaceMonitor:
             disk_locked=self._is_disk_locked(),
             lacks_key=lacks_key,
             lacks_sbd=uses_sbd and not self._sbd.is_running(),
+            may_be_paused=is_watchdog_unsound(config, node),
             held_groups=self._get_held_groups(),
             unlisted_groups=self._get_unlisted_groups(),
             awaited_disks=self._get_awaited_disks(),

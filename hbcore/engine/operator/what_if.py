@@ -289,6 +289,6 @@ def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:
     if not state.uses_majority or not group.exclusive:
         return False
     if node == state.node_name:
-        return not state.pulse.watchdog_error
+        return state.is_watchdog_proof(group)
     report = state.peers[node].group_report(group.wire_id)
     return report is not None and report.armed

@@ -88,7 +88,7 @@ def _majority_gaps(state: EngineState, group: Group, key_bits: int) -> Iterator[
     An exclusive group waits for proof that its owner is off, so H5 affects it only if a watchdog provides that proof:
     the watchdog of a paused virtual machine is paused too.
     """
-    if not group.exclusive or not state.pulse.watchdog_error:
+    if not group.exclusive or state.is_watchdog_proof(group):
         yield "H5", ()
     yield from _guard_gaps(state, group)
     yield from _key_gaps(key_bits)

@@ -54,6 +54,8 @@ FILES = {
     "pair-watchdog-invalid": "pair_watchdog must be /dev/watchdog, /dev/watchdogN or off",
     "watchdog-missing": "the watchdog {device} does not exist. hbcored will try to load softdog; for another device, "
     "load its module or correct the path. Once hbcored has loaded a path, changing it requires a stop",
+    "watchdog-may-pause": "the watchdog of {node} is no proof, because a paused virtual machine pauses it too. Add a "
+    "fence device or, if no node is ever paused, run `hbctl config set vm_pauses never`",
     "tunnel-key-missing": "the server {node} has only a witness's credential, so it cannot take part in changes: run "
     "`hbctl cluster rotate-key`",
     "tunnel-key-on-witness": "the witness {node} holds the servers' key, which grants root on them: run `hbctl "

@@ -30,7 +30,7 @@ MESSAGES: dict[str, str] = {
     "hbctl config set deadtime --unset",
     "help-config-set-key": "profile (standard, fast, vm or wan); the timers keepalive, warntime, deadtime, initdead, "
     "deadping, grace, stop_allowance and fence_delay; auto_failback (on or off); ping; guard (auto, required or off); "
-    "arp_replies (trusted or untrusted); watchdog; pair_watchdog (a device, or off); "
+    "arp_replies (trusted or untrusted); watchdog; pair_watchdog (a device, or off); vm_pauses (possible or never); "
     "logfile; debugfile; logfacility; udpport; or baud. With Pacemaker, a cluster property such as no-quorum-policy",
     "help-config-set-value": "the new value. Write a timer as 2s or 500ms. For ping, list the addresses of all ping "
     "nodes",

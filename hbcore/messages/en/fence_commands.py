@@ -47,8 +47,7 @@ MESSAGES: dict[str, str] = {
     "check-result-failed": "failed",
     # Protection
     "fence-method-device": "a fence device is configured for {nodes}",
-    "fence-method-watchdog": "protected only by the watchdog, which is unsafe for a virtual machine that can be "
-    "paused: {nodes}",
+    "fence-method-watchdog": "protected only by the watchdog: {nodes}",
     "fence-method-timeout": "no fence device for {nodes}. After a node failure, groups with `unfenced_disk: accept` "
     "fail over without proof that they have stopped, which can corrupt data. Other exclusive groups stay down. Run "
     "`hbctl fence add {node} AGENT ...`",

@@ -23,8 +23,8 @@ MESSAGES: dict[str, str] = {
     "machines that are off, see `arp_replies: untrusted` in hbcore.yaml",
     "remedy-why-still-answers": "If the node is off and the network answers for it, run `hbctl fence confirm NODE "
     "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
-    "remedy-why-started-alone": "Start hbcored on {peer} if you can. Use `hbctl fence confirm` only if {peer} is off, "
-    "and the cluster was not changed while {node} was down",
+    "remedy-why-started-alone": "Start hbcored on {peer} if you can. Use `hbctl fence confirm {peer}` only if it is "
+    "off, and the cluster was not changed while {node} was down",
     "remedy-why-node-list-differs": "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "remedy-why-timing-unconfirmed": "Restore the heartbeats or, if {peer} is off: `hbctl fence confirm {peer}`",
     "remedy-why-home-absent": "{repair}",

@@ -24,8 +24,7 @@ MESSAGES: dict[str, str] = {
     "tui-fencing-no-status": "Waiting for the cluster's status.",
     "tui-fencing-of": "Fencing of {node}",
     "tui-fencing-none": "{node} has no fence device. Press a to add one.",
-    "tui-fencing-method-watchdog": "If it is lost, its watchdog resets it. That is unsafe for a virtual machine that "
-    "can be paused.",
+    "tui-fencing-method-watchdog": "If it is lost, its watchdog resets it.",
     "tui-fencing-method-timeout": "If it is lost, its groups with `unfenced_disk: accept` fail over without proof that "
     "they have stopped, which can corrupt data. Other exclusive groups stay down.",
     "tui-fencing-method-manual": "If it is lost, its exclusive groups stay down until you confirm with F that it "

@@ -31,7 +31,7 @@ def configure(directory: Path, resources: str, yaml: str) -> None:
         write_file(config / "resource.d/db", SERVICE_SCRIPT, 0o755)
         (config / "ha.cf").write_text(HA_CF + "node three\nwatchdog /dev/watchdog1\n")  # /dev/watchdog0 is UML's own
         (config / "haresources").write_text(f"one {resources}\n")
-        (config / "hbcore.yaml").write_text(f"schema: 1\n{yaml}")
+        (config / "hbcore.yaml").write_text(f"schema: 1\nvm_pauses: never\n{yaml}")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
 

@@ -149,6 +149,17 @@ def test_gate_follows_the_configuration(servers: list[Container]) -> None:
 
 
 @pytest.mark.slow
+def test_init_script_starts_only_with_a_permit(servers: list[Container]) -> None:
+    node1, node2 = servers
+    add_group(servers, "lsb:apache2 --exclusive true", "apache2")
+    assert node2.execute("/etc/init.d/apache2 start").returncode
+    node1.run("systemctl is-active apache2 && hbctl group move main node2 --yes")
+    node2.run("systemctl is-active apache2")
+    assert node1.execute("/etc/init.d/apache2 start").returncode
+    node2.run("hbctl system reload && hbctl maintenance on --yes && /etc/init.d/apache2 restart")
+
+
+@pytest.mark.slow
 def test_gate_that_is_not_in_effect_is_a_warning(servers: list[Container]) -> None:
     node1, node2 = servers
     node2.run(f"mkdir {DROP_IN_DIR} && mount -t tmpfs -o ro tmpfs {DROP_IN_DIR}")

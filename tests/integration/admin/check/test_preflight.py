@@ -442,6 +442,23 @@ def test_sync_daemon_swap_causes_no_permission_warning(tmp_path: Path) -> None:
     assert "script-world-writable" not in codes
 
 
+@pytest.mark.parametrize(
+    ("is_virtual", "settings", "is_refused"),
+    [(True, "", True), (None, "", True), (False, "", False), (True, "vm_pauses: never\n", False)],
+)
+def test_majority_may_not_rely_on_the_watchdog_of_a_virtual_machine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_virtual: bool | None, settings: str, is_refused: bool
+) -> None:
+    monkeypatch.setattr("hbcore.host.watchdog_setup.is_virtual_machine", lambda: is_virtual)
+    files = {
+        "ha.cf": f"{BASE['ha.cf']}node node3\nwatchdog /dev/null\n",
+        "haresources": "node1 192.0.2.10\n",
+        "hbcore.yaml": f"schema: 1\n{settings}groups: {{192.0.2.10: {{exclusive: true}}}}\n",
+    }
+    problems = run_preflight(write_config(tmp_path / "config", BASE | files), "node1").problems
+    assert ("watchdog-may-pause" in {one.code for one in problems if one.severity is Severity.ERROR}) is is_refused
+
+
 def test_missing_tunnel_key_and_watchdog_are_reported_without_an_error(tmp_path: Path) -> None:
     codes = {"tunnel-credential-absent", "watchdog-missing"}
     node = BASE["haresources"].split()[0]

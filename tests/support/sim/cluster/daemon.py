@@ -274,6 +274,7 @@ class SimDaemon:
                 problem=self._find_host_problem(group),
                 no_carrier=self._interfaces_without_carrier(group),
                 has_address=any(address.ip in machine.kernel.addresses for address in group.addresses),
+                may_be_paused=machine.may_be_paused,
             )
             for group in self._inspected_groups
         )

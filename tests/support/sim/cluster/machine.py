@@ -100,6 +100,7 @@ class SimMachine:
         self.failing_checks: set[str] = set()
         self.checker_down = False
         self.lacks_sbd = False
+        self.may_be_paused = False  # see `GroupEnvironment`
         self.can_boot = True
         self.wire_version = 0
         self.starts_enabled_services = True

@@ -35,10 +35,10 @@ def test_disabled_unit_keeps_its_gate() -> None:
     assert plan_gates([group], {DATABASE: UNIT}) == {UNIT: UnitGate(True, frozenset({"/data"}))}
 
 
-def test_init_script_needs_only_its_mounts() -> None:
-    assert not plan_gates([make_group(SCRIPT)], {SCRIPT: UNIT})
+def test_init_script_has_the_gate_of_its_unit() -> None:
+    assert plan_gates([make_group(SCRIPT)], {SCRIPT: UNIT}) == {UNIT: UnitGate(True)}
     gates = plan_gates([make_group(make_mount("/data"), SCRIPT)], {SCRIPT: UNIT})
-    assert gates == {UNIT: UnitGate(False, frozenset({"/data"}))}
+    assert gates == {UNIT: UnitGate(True, frozenset({"/data"}))}
 
 
 def test_per_node_service_and_instance_of_an_init_script_have_no_gate() -> None:

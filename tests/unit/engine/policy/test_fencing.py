@@ -213,6 +213,18 @@ def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner
     assert sim.checker.counts["restarted by the watchdog"] == 1
 
 
+def test_watchdog_that_may_be_paused_is_no_proof() -> None:
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
+    owner = sim.node(1)
+    owner.may_be_paused = True
+    assert owner.daemon is not None
+    owner.daemon.inspect_host()
+    sim.run(1)
+    owner.pause()
+    sim.run(35)
+    assert not sim.node(2).kernel.services and not sim.node(3).kernel.services
+
+
 @pytest.mark.system
 def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> None:
     sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
