@@ -194,6 +194,7 @@ class ResourceRunner:
         *,
         interval_ns: int = 0,
         is_exclusive: bool = True,
+        due_ns: int = 0,
     ) -> OperationFinished:
         """Run one operation on a resource that is not an address.
 
@@ -210,6 +211,7 @@ class ResourceRunner:
             group: The name of the resource's group, for messages and `outputs`.
             interval_ns: See `ocf.build_environment`.
             is_exclusive: See `SystemdDriver.run`.
+            due_ns: For a stop after a failure, when to kill a unit that has `Resource.kill_after_ns`.
 
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
@@ -226,7 +228,7 @@ class ResourceRunner:
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
         request = effects.RunOperation(
-            op_id, group, resource, operation, timeout_ns, not_after_ns, interval_ns, is_exclusive
+            op_id, group, resource, operation, timeout_ns, not_after_ns, interval_ns, is_exclusive, due_ns
         )
         if request.is_long_start:
             return await self._run_interruptibly(request)
@@ -236,6 +238,9 @@ class ResourceRunner:
                 script.kill()
             elif start := self._long_starts.pop(key, None):
                 start.cancel()
+            if due_ns and resource.kill_after_ns:
+                async with self._get_systemd().kill_after(resource.kind, (due_ns - self._now_ns()) / 1e9):
+                    return await self._run_in_order(request)
         return await self._run_in_order(request)
 
     async def _run_interruptibly(self, request: effects.RunOperation) -> OperationFinished:

@@ -14,7 +14,7 @@ import contextlib
 import math
 import signal
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +42,7 @@ HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
 PENDING_POLL_S = 0.2
 DEADLOCK_POLL_S = 1.0
+KILL_REPEAT_S = 5.0  # leaves ExecStopPost= time to clean up
 INTERRUPT_GRACE_S = 3.0  # from SIGTERM to SIGKILL for an interrupted start; well within the default stop allowance
 TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
 SPARED_SUB_STATES = ("running", "stop", "stop-post")  # the start has completed after all, or a stop command runs
@@ -173,6 +174,28 @@ class SystemdDriver:
                 outcome, _, _ = await self._status(unit, is_exclusive=True)
                 return outcome is OperationOutcome.STOPPED
         return False
+
+    @contextlib.asynccontextmanager
+    async def kill_after(self, unit: str, delay_s: float) -> AsyncIterator[None]:
+        """Kill the processes of a service after `delay_s`, unless the block has ended, despite SendSIGKILL=no.
+
+        A oneshot unit is spared. Only its stop command can end what it has set up, and systemd would report it as
+        stopped once that is killed.
+        """
+
+        async def kill() -> None:
+            await asyncio.sleep(delay_s)
+            while True:  # the stop may start further commands, and systemd may fail to answer
+                with contextlib.suppress(DBusError, OSError, EOFError):
+                    if await self._read_property(unit, "Type", "Service") != "oneshot":
+                        await self._send_signal(unit, signal.SIGKILL)
+                await asyncio.sleep(KILL_REPEAT_S)
+
+        task = asyncio.create_task(kill())
+        try:
+            yield
+        finally:
+            task.cancel()
 
     async def is_active(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit is running."""

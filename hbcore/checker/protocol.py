@@ -9,6 +9,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from hbcore.model.config import CheckDef
+from hbcore.service_profiles import RecoveryQuery
 
 REPORT_INTERVAL_S = 1.0
 MAX_LINE_BYTES = 32 << 20
@@ -31,11 +32,15 @@ class CheckerSetup(Struct, frozen=True):
 
 
 class CheckRequest(Struct, frozen=True):
-    """A check to run. `id` is never reused, so a resource's check begins afresh under a new one after each start."""
+    """A check to run. `id` is never reused, so a resource's check begins afresh under a new one after each start.
+
+    `recovery` is asked when the check begins to fail, before that is reported.
+    """
 
     id: int
     definition: CheckDef
     for_resource: bool
+    recovery: RecoveryQuery | None = None
 
 
 class CheckReport(Struct, frozen=True):
@@ -48,6 +53,7 @@ class CheckReport(Struct, frozen=True):
         age_s: The time since the run ended.
         code: The code of the message that describes the result.
         args: Its arguments. They may contain secrets, which only the daemon knows.
+        is_recovering: When the check began to fail, its service was recovering from a crash.
     """
 
     id: int
@@ -56,3 +62,4 @@ class CheckReport(Struct, frozen=True):
     age_s: float
     code: str
     args: tuple[tuple[str, str], ...]
+    is_recovering: bool = False

@@ -15,12 +15,14 @@ from msgspec.structs import replace
 from hbcore.checker.local import CommandChecker, UnitChecker, check_link
 from hbcore.checker.protocol import REPORT_INTERVAL_S, CheckerSetup, CheckReport, CheckRequest
 from hbcore.checks.base import CheckResult, HealthCheck
-from hbcore.checks.health_monitor import HealthMonitor
-from hbcore.checks.runner import CheckImplementation, CheckRunner
+from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
+from hbcore.checks.runner import CheckImplementation, CheckNotRunError, CheckRunner
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import SECOND, CheckDef, CheckKind
+from hbcore.service_profiles import RecoveryQuery
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
+RECOVERY_TIMEOUT_S = 4.0  # within the time by which the daemon lets a result be overdue
 
 
 async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -72,7 +74,10 @@ class CheckReporter:
 
     def __init__(self, runner: CheckRunner) -> None:
         self._changed = asyncio.Event()
-        self.monitor = HealthMonitor(runner, lambda *_: self._changed.set())
+        self._runner = runner
+        self.monitor = HealthMonitor(runner, self._on_change)
+        self._queries: dict[HealthCheck, RecoveryQuery] = {}
+        self._answers: dict[HealthCheck, asyncio.Task[bool]] = {}  # to those queries, while the check fails
         self._checks: dict[int, HealthCheck] = {}  # by request ID
         self._reported: dict[int, CheckResult] = {}
 
@@ -80,7 +85,25 @@ class CheckReporter:
         """Run exactly these checks. Those that were already requested keep their state and schedule."""
         self._checks = {request.id: build_check(request) for request in requests}
         self._reported = {key: result for key, result in self._reported.items() if key in self._checks}
+        self._queries = {self._checks[request.id]: request.recovery for request in requests if request.recovery}
+        self._answers = {check: answer for check, answer in self._answers.items() if check in self._queries}
         self.monitor.set_checks(self._checks.values())
+
+    def _on_change(self, check: HealthCheck, health: ServerHealth, was_up: bool | None) -> None:
+        self._answers.pop(check, None)
+        if not health.up and health.last_result is not None and (query := self._queries.get(check)):
+            self._answers[check] = asyncio.create_task(self._is_recovering(check, health.last_result, query))
+            self._answers[check].add_done_callback(lambda _: self._changed.set())
+        else:
+            self._changed.set()
+
+    async def _is_recovering(self, check: HealthCheck, result: CheckResult, query: RecoveryQuery) -> bool:
+        """True if the service says that it is recovering. A result that says so counts, because it may end any time."""
+        if query.answer not in dict(result.args).get("output", ""):
+            ask = replace(check, kind=CheckKind.RUN, request=query.command, login=query.user)
+            with contextlib.suppress(CheckNotRunError):
+                result = await self._runner.run(replace(ask, timeout=RECOVERY_TIMEOUT_S))
+        return query.answer in dict(result.args).get("output", "")
 
     async def run(self, writer: asyncio.StreamWriter) -> None:
         """Send the new results when a check changes its state, and at least every REPORT_INTERVAL_S."""
@@ -97,10 +120,14 @@ class CheckReporter:
         reports = []
         for key, check in self._checks.items():
             health = self.monitor.health[check]
+            answer = self._answers.get(check)
+            if answer is not None and not answer.done():
+                continue
             if (result := health.last_result) is not None and result is not self._reported.get(key):
                 self._reported[key] = result
                 age_s = time.monotonic() - health.finished_s
-                reports.append(CheckReport(key, health.up, health.ran, age_s, result.code, result.args))
+                is_recovering = answer is not None and answer.result()
+                reports.append(CheckReport(key, health.up, health.ran, age_s, result.code, result.args, is_recovering))
         return reports
 
 

@@ -343,9 +343,11 @@ def _find_disk_before(group: GroupLine, name: str) -> Resource | None:
 
 
 def _check_declarations(resource: Resource, line: int, report: ProblemReport) -> None:
-    """Reject `has_status: false` and `per_node: true` for the kinds of resource of which they cannot be true."""
+    """Reject `has_status: false`, `kill_after` and `per_node: true` for the kinds of resource that they do not fit."""
     if not resource.policy.has_status and not resource.may_be_script:
         report.error(line, "has-status-not-script", resource=resource.name)
+    if resource.policy.kill_after_ns and (resource.agent != "systemd" or not resource.kind.endswith(".service")):
+        report.error(line, "kill-after-not-unit", resource=resource.name)
     if resource.policy.per_node and (resource.drbd_resource or mounts_block_device(resource)):
         report.error(line, "per-node-storage", resource=resource.name)
     elif resource.policy.per_node and is_opaque_storage(resource):

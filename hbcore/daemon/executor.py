@@ -196,6 +196,7 @@ class EffectExecutor:
             run.group,
             interval_ns=run.interval_ns,
             is_exclusive=run.is_exclusive,
+            due_ns=run.due_ns,
         )
         self._long_starts.pop(run.op, None)
         result = await self._release_check.verify(run, result)

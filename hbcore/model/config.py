@@ -16,6 +16,7 @@ from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
 from hbcore.model.override import Override
+from hbcore.service_profiles import ServiceProfile, find_profile
 
 MS = 1_000_000
 SECOND = 1_000_000_000
@@ -271,6 +272,7 @@ class ResourcePolicy(Struct, frozen=True):
     settle_ns: int = 10 * SECOND  # how long after a successful start the status may still say "stopped"
     has_status: bool = True  # False for a script without a status action, which is then never probed or monitored
     per_node: bool = False  # every node may run its own instance, so several exclusive groups may contain it
+    kill_after_ns: int = 0  # 0 if it is not set; see `Resource.kill_after_ns`
 
 
 DEFAULT_RESOURCE_POLICY = ResourcePolicy()
@@ -349,6 +351,17 @@ class Resource(Struct, frozen=True):
     def base_kind(self) -> str:
         """The resource type without its OCF provider or ".service" suffix."""
         return self.kind.rpartition(":")[2].removesuffix(".service")
+
+    @property
+    def profile(self) -> ServiceProfile | None:
+        """The profile of a known unit. None for any other resource: a script of the same name may run anything."""
+        return find_profile(self.kind) if self.agent == "systemd" else None
+
+    @property
+    def kill_after_ns(self) -> int:
+        """How long the stop of this unit may take after a failure, before its processes are killed; 0 for never."""
+        profile = self.profile
+        return self.policy.kill_after_ns or (profile.kill_after_s * SECOND if profile else 0)
 
     @property
     def is_notifier(self) -> bool:
@@ -645,6 +658,7 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "has-status": policy.has_status,
         "per-node": policy.per_node,
         **_omit_empty({"check": resource.check and _check_settings(resource.check), "secret-files": resource.secrets}),
+        **_omit_empty({"kill-after-ns": policy.kill_after_ns}),
     }
 
 

@@ -200,6 +200,7 @@ class RunOperation(Struct, frozen=True, tag="run-operation"):
     not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
     interval_ns: int = 0  # of a recurring monitor; 0 for a probe and any other operation
     is_exclusive: bool = True  # the group is exclusive
+    due_ns: int = 0  # for a stop after a failure, `ResourceState.stop_due_ns`; otherwise 0
 
     @property
     def is_long_start(self) -> bool:

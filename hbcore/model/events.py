@@ -291,6 +291,7 @@ class CheckChanged(Struct, frozen=True, tag="check-changed"):
         output: A short, sanitized description of the last result.
         started_ns: For a resource's check, the resource's `ResourceState.since_ns` when the check began to run. The
             engine ignores the event unless that is still the same, because it would concern an earlier start.
+        is_recovering: The check fails, and the resource says that it is recovering from a crash by itself.
     """
 
     group: str
@@ -299,6 +300,7 @@ class CheckChanged(Struct, frozen=True, tag="check-changed"):
     resource: str = ""
     output: str = ""
     started_ns: int = 0
+    is_recovering: bool = False
 
 
 class ReplicaChanged(Struct, frozen=True, tag="replica-changed"):

@@ -331,6 +331,11 @@ def _build_hbcored_fields(resource: WizardResource) -> list[FormField]:
             FormField("policy.has_status", "Has status", kind="choice", choices=(("", _("yes")), ("false", _("no"))),
                       help="A script without a status action is never probed or monitored.")
         )  # fmt: skip
+    if resource.spec.startswith("systemd:"):
+        fields.append(
+            FormField("policy.kill_after", "Kill after", hint="never", validate=validate_duration,
+                      help="How long its stop may take after a failure, before it is killed.")
+        )  # fmt: skip
     return [replace(field, advanced=True) for field in fields]
 
 

@@ -299,6 +299,11 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             key: ("duration", format_time(getattr(policy, hbcore_yaml.POLICY_TIME_FIELDS[key])), text)
             for key, text in durations.items()
         },
+        "kill_after": (
+            "duration",
+            "that of its [profile](profiles.md), or never",
+            "For a systemd service that has failed, how long its stop may take before its processes are killed",
+        ),
         "restarts": (
             f"0 to {hbcore_yaml.MAX_RESTARTS}",
             str(policy.restarts),

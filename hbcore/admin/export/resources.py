@@ -177,6 +177,8 @@ def _report_unsupported_policy(conversion: Conversion, resource: Resource, locat
         conversion.error(location, "export-per-node", resource=resource.name)
     if resource.policy.settle_ns > DEFAULT_RESOURCE_POLICY.settle_ns:
         conversion.warning(location, "export-settle", resource=resource.name)
+    if resource.policy.kill_after_ns:
+        conversion.warning(location, "export-kill-after", resource=resource.name)
 
 
 def _apply_policy(primitive: Element, resource: Resource) -> None:

@@ -92,9 +92,10 @@ def _resolve_options(request: ListGroupDefaults, resources: list[Resource], cont
 def _resolve_policy(resource: Resource, context: AdminContext, *, is_exclusive: bool, is_new: bool) -> dict[str, str]:
     policy = resource.get_default_policy(is_exclusive)
     seconds = {key: str(getattr(policy, field) // SECOND) for key, field in POLICY_TIME_FIELDS.items()}
+    seconds["kill_after"] = str(resource.kill_after_ns // SECOND)
     if is_new:
         seconds |= file_editor.read_advised_timeouts(resource, is_exclusive, context.config_dir)
-    return {key: f"{value}s" for key, value in seconds.items()} | {"restarts": str(policy.restarts)}
+    return {key: f"{value}s" for key, value in seconds.items() if value != "0"} | {"restarts": str(policy.restarts)}
 
 
 def list_pacemaker_defaults(request: ListGroupDefaults, cib: Element) -> GroupDefaults:

@@ -33,6 +33,7 @@ _PACEMAKER_POLICY_KEYS = ("promote_timeout", "demote_timeout", "promoted_monitor
 _POLICY_KEYS = tuple(key for key in PolicySettings.__struct_fields__ if key not in (*_PACEMAKER_POLICY_KEYS, "meta"))
 _PACEMAKER_REFUSALS = {  # the message code for each key that only hbcored has
     "settle": "pcmk-no-settle",
+    "kill_after": "pcmk-no-kill-after",
     "has_status": "pcmk-needs-status",
     "per_node": "pcmk-no-per-node",
 }

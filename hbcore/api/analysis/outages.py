@@ -90,6 +90,7 @@ _NODE_EVENTS: dict[str, StepKind] = {
 }
 _GROUP_EVENTS: dict[str, StepKind] = {
     "resource-failed": "failed",
+    "resource-recovering": "failed",
     "address-gone": "failed",
     "lapsed": "failed",
     "lease-expired-stall": "failed",

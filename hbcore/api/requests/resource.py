@@ -35,6 +35,7 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
         restarts: The number of restarts on one node, after which the next failure moves the group.
         failure_timeout: The duration for which a failure counts.
         settle: The duration after a successful start for which the status may still say "stopped" (hbcored only).
+        kill_after: The duration after which the stop of a failed systemd service kills it (hbcored only).
         has_status: "false" for a script without a status action, which is never probed or monitored (hbcored only).
         per_node: "true" for a service of which every node may run its own instance (hbcored only).
         promote_timeout: The timeout of the promote operation. This and the following settings require Pacemaker.
@@ -51,6 +52,7 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
     restarts: str | None = None
     failure_timeout: str | None = None
     settle: str | None = None
+    kill_after: str | None = None
     has_status: str | None = None
     per_node: str | None = None
     promote_timeout: str | None = None

@@ -29,6 +29,7 @@ _policy_options = combine_decorators(
     option("--restarts", metavar="N", help="help-resource-restarts"),
     option("--failure-timeout", metavar="DURATION", help="help-resource-failure-timeout"),
     option("--settle", metavar="DURATION", help="help-resource-settle"),
+    option("--kill-after", metavar="DURATION", help="help-resource-kill-after"),
     option("--has-status", metavar="true|false", help="help-resource-has-status"),
     option("--per-node", metavar="true|false", help="help-resource-per-node"),
     option("--promote-timeout", metavar="DURATION", pacemaker_only=True, help="help-resource-promote-timeout"),

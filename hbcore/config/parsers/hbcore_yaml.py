@@ -108,6 +108,7 @@ POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
     "monitor_timeout": "status_ns",
     "start_timeout": "start_ns",
     "stop_timeout": "stop_ns",
+    "kill_after": "kill_after_ns",
     "settle": "settle_ns",
     "failure_timeout": "failure_timeout_ns",
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
@@ -14,6 +15,7 @@ from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import failover
@@ -175,10 +177,23 @@ def _format_groups(state: EngineState, ids: Iterable[str]) -> str:
 
 def list_reasons(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
     """Return the value for `GroupStatus.reasons`. A lack of current data comes first, as it outlasts the others."""
-    reasons = _explain_group(state, group, location, inputs, now_ns)
+    reasons = [*_explain_limited_stop(group, now_ns), *_explain_group(state, group, location, inputs, now_ns)]
     if (obstacle := explain_missing_replica(state, group, inputs, now_ns)) is None:
         return reasons
     return [obstacle, *(reason for reason in reasons if reason.code not in (obstacle.code, *TAKEOVER_PROGRESS_CODES))]
+
+
+def _explain_limited_stop(group: Group, now_ns: int) -> list[Message]:
+    """Return how much time remains for the stop of a resource that has failed, if one is in progress."""
+    return [
+        make_message(
+            "why-stop-kills" if entry.resource.kill_after_ns else "why-stop-times-out",
+            resource=entry.resource.name,
+            seconds=str(math.ceil((entry.stop_due_ns - now_ns) / SECOND)),
+        )
+        for entry in group.lifecycle.resources
+        if entry.state is ResourcePhase.STOPPING and entry.stop_due_ns > now_ns
+    ]
 
 
 def explain_missing_replica(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Message | None:

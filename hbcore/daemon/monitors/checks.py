@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore import python_argv
 from hbcore.agents import orphans
@@ -32,6 +33,7 @@ from hbcore.model.config import SECOND, CheckDef, CheckKind
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
+from hbcore.service_profiles import RecoveryQuery
 
 PID_DIR_NAME = "checks"  # in the runtime directory
 TICK_S = 1.0
@@ -50,6 +52,7 @@ class CheckUse(NamedTuple):
     definition: CheckDef
     resource: str = ""
     started_ns: int = 0
+    recovery: RecoveryQuery | None = None
 
 
 class CheckRecord(Struct):
@@ -63,6 +66,7 @@ class CheckRecord(Struct):
         since: The Unix time at which `passing` last changed.
         checked_at: The Unix time at which the last run ended.
         renewed_s: The supervisor's tick clock when that run was reported.
+        is_recovering: See `CheckReport`.
     """
 
     id: int
@@ -72,6 +76,7 @@ class CheckRecord(Struct):
     since: float | None = None
     checked_at: float | None = None
     renewed_s: float = 0.0
+    is_recovering: bool = False
 
     @property
     def state(self) -> CheckState:
@@ -129,7 +134,9 @@ class CheckSupervisor:
             for check in group.definition.checks:
                 yield CheckUse(group.name, check)
             for entry, check in group.iter_checked_resources():
-                yield CheckUse(group.name, check, entry.resource.name, entry.since_ns)
+                profile = entry.resource.profile
+                recovery = profile.recovery if profile else None
+                yield CheckUse(group.name, check, entry.resource.name, entry.since_ns, recovery)
 
     def list_statuses(self) -> list[CheckStatus]:
         """Return the status of each check that runs on this node."""
@@ -230,7 +237,10 @@ class CheckSupervisor:
 
     def _send_requests(self) -> None:
         if self._writer is not None and not self._writer.is_closing():
-            requests = [CheckRequest(r.id, r.use.definition, bool(r.use.resource)) for r in self._records.values()]
+            requests = [
+                CheckRequest(r.id, r.use.definition, bool(r.use.resource), r.use.recovery)
+                for r in self._records.values()
+            ]
             self._writer.write(msgspec.json.encode(requests) + b"\n")
 
     # -- Results -------------------------------------------------------------------------------------------------------
@@ -243,6 +253,7 @@ class CheckSupervisor:
                 continue
             record.output = describe_result(report.code, report.args)
             if report.ran:
+                record.is_recovering = report.is_recovering
                 record.checked_at, record.renewed_s = time.time() - report.age_s, self._clock_s
                 states.append((record, report.passing))
         self._set_states(states)
@@ -257,9 +268,9 @@ class CheckSupervisor:
         for record, passing in states:
             if passing is not record.passing:
                 record.passing, record.since, use = passing, time.time(), record.use
-                changes.append(
-                    CheckChanged(use.group, use.definition.name, passing, use.resource, record.output, use.started_ns)
-                )
+                event = CheckChanged(use.group, use.definition.name, passing, use.resource, record.output)
+                is_recovering = passing is False and record.is_recovering
+                changes.append(replace(event, started_ns=use.started_ns, is_recovering=is_recovering))
         if changes:
             self._step(*changes)
 

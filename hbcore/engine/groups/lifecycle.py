@@ -28,12 +28,13 @@ from hbcore.engine.groups.resource_state import (
     StopEvidence,
 )
 from hbcore.model.commands import MessageArgs
-from hbcore.model.config import NEVER, SECOND, Resource
+from hbcore.model.config import NEVER, SECOND, OnFail, Resource
 from hbcore.model.effects import RecordStage, ResourceRecord, RunOperation
 from hbcore.model.events import CheckChanged, OperationFinished, OperationOutcome
 from hbcore.model.group_change import subtract
 from hbcore.model.heartbeat import GroupRunState
 
+KILL_WAIT_NS = 20 * SECOND  # for the processes to exit after SIGKILL, which includes freeing their memory
 STOP_RETRY_NS = SECOND
 RESTORE_RETRY_NS = SECOND // 4
 NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
@@ -925,12 +926,19 @@ class GroupLifecycle:
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
     def _stop(self, entry: ResourceState, now_ns: int, op: int) -> RunOperation:
+        timeout_ns = entry.resource.policy.stop_ns
+        # A stray copy, or a planned stop that has timed out, is FAILED too. Their records differ, and they are not
+        # killed, because the service may be working.
+        if entry.state is ResourcePhase.FAILED and entry.record in (RecordStage.STARTING, RecordStage.STARTED):
+            entry.stop_due_ns = now_ns + min(entry.resource.kill_after_ns or timeout_ns, timeout_ns)
+        if entry.stop_due_ns and entry.resource.kill_after_ns:
+            timeout_ns = max(entry.stop_due_ns - now_ns, 0) + KILL_WAIT_NS
         entry.set_state(ResourcePhase.STOPPING, now_ns)
         if entry.resource.address is not None:
             self._invalidate_routes_after(entry, now_ns)
         if entry.record in (RecordStage.STARTING, RecordStage.STARTED):
             entry.record = RecordStage.STOPPING
-        return self._run(entry, Operation.STOP, entry.resource.policy.stop_ns, op)
+        return self._run(entry, Operation.STOP, timeout_ns, op)
 
     def _invalidate_routes_after(self, address: ResourceState, now_ns: int) -> None:
         """Have the routes that may vanish with an address started again, without a restart of the later resources."""
@@ -964,8 +972,9 @@ class GroupLifecycle:
             timeout_ns = min(timeout_ns, NOTIFY_TIMEOUT_NS)
         action = operation.value if operation in (Operation.START, Operation.STOP) else "status"
         interval_ns = entry.resource.policy.monitor_ns if self._is_recurring_monitor(entry) else 0
+        due_ns = entry.stop_due_ns if operation is Operation.STOP else 0
         return RunOperation(
-            op, self.log.group, entry.resource, action, timeout_ns, not_after_ns, interval_ns, self.exclusive
+            op, self.log.group, entry.resource, action, timeout_ns, not_after_ns, interval_ns, self.exclusive, due_ns
         )
 
     def _is_recurring_monitor(self, entry: ResourceState) -> bool:
@@ -1074,7 +1083,18 @@ class GroupLifecycle:
             current = entry.state is ResourcePhase.STARTED and entry.since_ns == event.started_ns
             if entry.resource.name == event.resource and current and entry.check_passing is not event.passing:
                 entry.check_passing, entry.check_output = event.passing, event.output
+                if event.is_recovering:
+                    self._await_recovery(now_ns, entry)
                 self._count_check_failure(now_ns, entry)
+
+    def _await_recovery(self, now_ns: int, entry: ResourceState) -> None:
+        """Treat a database's own crash recovery as a long start. A restart would only make it begin again."""
+        if entry.long_start_since_ns or self.phase is GroupPhase.MAINTENANCE:
+            return
+        if entry.resource.policy.on_fail is not OnFail.IGNORE:
+            entry.long_start_since_ns = now_ns
+            self.up_since_ns = 0
+            self.log.add("resource-recovering", "error", "failure", resource=entry.resource.name)
 
     def _count_check_failure(self, now_ns: int, entry: ResourceState) -> None:
         """Treat a failing check as a failed monitor. While the group is starting, that waits until it runs."""

@@ -123,6 +123,7 @@ class ResourceState(Struct):
     check_output: str = ""  # the output that came with that result
     needs_restore: bool = False  # it is a route, and an address before it has been removed since its start began
     restore_until_ns: int = 0  # until then, a failed monitor of that route only repeats its start
+    stop_due_ns: int = 0  # when a stop after a failure kills the unit or, without `kill_after`, first times out
 
     def set_state(self, state: ResourcePhase, now_ns: int) -> None:
         if self.state is state:
@@ -136,6 +137,8 @@ class ResourceState(Struct):
         self.next_monitor_ns = self.agent_missing_since_ns = 0
         if state not in (ResourcePhase.STARTING, ResourcePhase.STARTED):
             self.long_start_since_ns = 0
+        if state not in (ResourcePhase.STOPPING, ResourcePhase.FAILED):
+            self.stop_due_ns = 0
 
     def end_settling(self) -> None:
         if self.start_evidence is StartEvidence.SETTLING:

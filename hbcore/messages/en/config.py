@@ -542,6 +542,7 @@ YAML = {
     "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",
+    "kill-after-not-unit": "{resource} is not a systemd service, so its processes are unknown: remove `kill_after`",
     "has-status-not-script": "{resource} always has a status: remove `has_status: false`, which is only for scripts in "
     "resource.d and init.d",
     "script-ignores-arguments": "script {resource} ignores its arguments, so every probe or monitor would run it, "

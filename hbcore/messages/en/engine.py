@@ -76,6 +76,7 @@ MESSAGES: dict[str, str] = {
     "start-failed": "{group}: {resource} failed to start on {node}: {detail}",
     "notification-failed": "{group}: {resource} could not send its notification. The service is not affected: {detail}",
     "resource-failed": "{group}: {resource} failed on {node} (failure {count}): {detail}",
+    "resource-recovering": "{group}: {resource} is recovering from a crash on {node}",
     "status-unusable": "{group}: a failure of {resource} on {node} would not be noticed: {detail}",
     "alarm-not-installed": "{group} cannot start on {node}, because the agent of {resource} reports that a program or "
     "file is missing",
@@ -193,6 +194,8 @@ MESSAGES: dict[str, str] = {
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
     "why-pinned": "moved to {preferred_node} by operator; `hbctl group unpin {group}` allows failback",
     "why-pinned-elsewhere": "pinned to {preferred_node} by operator; `hbctl group unpin {group}` removes the pin",
+    "why-stop-kills": "stopping {resource} after a failure; it is killed in {seconds} s",
+    "why-stop-times-out": "stopping {resource} after a failure; that times out in {seconds} s",
     "why-stop-fails": "{failed_here}. Retrying; no other node can start the group until it stops",
     "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
     "why-standby-here": "{node} is in standby",

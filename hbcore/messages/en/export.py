@@ -66,6 +66,7 @@ DIFFERENCES = {
     "export-failback-delay": "Pacemaker cannot delay a failback: group {group} returns as soon as its preferred node "
     "is online",
     "export-group-check": "check {name} has no equivalent: group {group} stays on a node on which it would fail",
+    "export-kill-after": "`kill_after` is omitted: after a failure, Pacemaker gives {resource} its whole stop timeout",
     "export-settle": "`settle` is omitted: Pacemaker monitors {resource} directly after its start action, which must "
     "therefore wait until the service runs",
     "export-resource-check": "the check of {resource} has no equivalent: only its agent monitors it",

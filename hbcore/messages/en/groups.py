@@ -108,6 +108,7 @@ MESSAGES: dict[str, str] = {
     "help-resource-on-fail": "after a failure, restart it in place (default), move its group, or only report it",
     "help-resource-restarts": "number of restarts on one node before the next failure moves the group",
     "help-resource-failure-timeout": "how long a failure counts toward --restarts",
+    "help-resource-kill-after": "kill a failed systemd service that has not stopped in this time (hbcored only)",
     "help-resource-settle": "how long its status may still say stopped after a start (default: 10s; hbcored only)",
     "help-resource-has-status": "false for a script without a status action: it is never probed or monitored (hbcored "
     "only)",

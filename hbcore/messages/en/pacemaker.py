@@ -246,6 +246,7 @@ MESSAGES: dict[str, str] = {
     "group add",
     "pcmk-primitive-rename": "{group} is a single resource and cannot be renamed.",
     "pcmk-option": "{option} is not supported with Pacemaker.",
+    "pcmk-no-kill-after": "{option} requires hbcored. With Pacemaker, set TimeoutStopSec= in the unit.",
     "pcmk-no-settle": "{option} requires hbcored. With Pacemaker, the start action must wait until the service runs.",
     "pcmk-needs-status": "{option} requires hbcored. Pacemaker probes every resource, so a script needs a status "
     "action.",

@@ -155,6 +155,19 @@ async def test_processes_of_a_failed_unit_without_a_main_process_count_only_if_i
     assert (await units.run(UNIT, "stop", 5))[0] is outcome
 
 
+@pytest.mark.parametrize(
+    ("kind", "delay_s", "is_killed"), [("forking", 0, True), ("forking", 60, False), ("oneshot", 0, False)]
+)
+async def test_overdue_stop_kills_any_service_but_a_oneshot(
+    units: SystemdDriver, there: FakeSystemd, kind: str, delay_s: float, is_killed: bool
+) -> None:
+    there.job_result = ""
+    there.service["Type"] = Variant("s", kind)
+    async with units.kill_after(UNIT, delay_s):
+        await units.run(UNIT, "stop", 0.5)
+    assert (f"KillUnit {UNIT} all 9" in there.calls) is is_killed
+
+
 async def test_units_that_start_together_share_reloads(units: SystemdDriver, there: FakeSystemd) -> None:
     results = await asyncio.gather(*(units.run(f"app{number}.service", "start", 20) for number in range(20)))
     assert {outcome for outcome, _, _ in results} == {OperationOutcome.OK}

@@ -85,7 +85,7 @@ class FakeSystemd:
                 return Message.new_method_return(message, "a(usssoo)", [[]])
             case "Reload" if self.refuses_reload:
                 return Message.new_error(message, f"{SYSTEMD_NAME}.DiskFull", "Refusing to reload")
-            case "Reload":
+            case "Reload" | "KillUnit":
                 return Message.new_method_return(message)
         return None
 

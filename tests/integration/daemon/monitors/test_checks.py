@@ -18,9 +18,11 @@ from hbcore.daemon.monitors import checks
 from hbcore.daemon.monitors.checks import CheckSupervisor
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.model.config import Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS
+from hbcore.service_profiles import RecoveryQuery, ServiceProfile
 from tests.support.config.profiles import parse_valid
 from tests.support.lvs.servers import listening
 from tests.support.wait import async_until
@@ -124,6 +126,27 @@ async def test_command_runs_as_its_user_and_its_output_is_bounded_and_masked(tmp
     assert node.status("user").output.endswith(": nobody")
     output = node.status("noise").output
     assert output.endswith("****") and output.isprintable() and len(output) < 300
+
+
+@pytest.mark.parametrize(
+    ("check", "query", "is_recovering"),
+    [
+        ("run: /bin/false", "echo replaying", True),
+        ("tcp: 127.0.0.1:1", "echo replaying", True),
+        ("run: sh -c 'echo replaying; false'", "echo ready", True),
+        ("run: /bin/false", "sh -c 'echo no response; false'", False),
+        ("run: /bin/false", "/nonexistent", False),
+    ],
+)
+async def test_failure_of_any_check_says_whether_the_database_is_recovering(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, check: str, query: str, is_recovering: bool
+) -> None:
+    profile = ServiceProfile("database", "httpd", recovery=RecoveryQuery(query, "", "replaying"))
+    monkeypatch.setattr(Resource, "profile", profile)
+    async with running(tmp_path, httpd=f"{check}, {FAST}") as node:
+        node.set_resource(ResourcePhase.STARTED, 1)
+        await async_until(lambda: node.events)
+    assert [(event.passing, event.is_recovering) for event in node.events] == [(False, is_recovering)]
 
 
 async def test_hanging_command_is_killed_with_its_children_and_delays_no_other_check(tmp_path: Path) -> None:

@@ -72,4 +72,5 @@ class SimHealthChecks:
         if run.streak >= needed:
             run.passing = passing
             run.streak = 0
-            self._send(CheckChanged(key.group, check.name, passing, key.resource, started_ns=key.started_ns))
+            is_recovering = passing is False and machine.is_recovering
+            self._send(CheckChanged(key.group, check.name, passing, key.resource, "", key.started_ns, is_recovering))

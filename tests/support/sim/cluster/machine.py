@@ -71,6 +71,7 @@ class SimMachine:
         status_delays_ns: By service, how much longer than its agent's `status_ns` a status takes.
         failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
         checker_down: The checker process produces no results.
+        is_recovering: A service whose check fails says that it is recovering from a crash.
         lacks_sbd: Its fence device is fence_sbd, which reports success although sbd is not running.
         crash_point: A crash to inject when the daemon is about to execute a matching effect.
         held_groups: The groups that wait for the commit of a manual edit.
@@ -99,6 +100,7 @@ class SimMachine:
         self.status_delays_ns: dict[tuple[str, str], int] = {}
         self.failing_checks: set[str] = set()
         self.checker_down = False
+        self.is_recovering = False
         self.lacks_sbd = False
         self.may_be_paused = False  # see `GroupEnvironment`
         self.can_boot = True

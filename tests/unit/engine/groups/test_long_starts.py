@@ -28,7 +28,7 @@ from tests.support.sim.invariants.majority import MajorityChecker
 GROUP = "mysqld0"
 DB = (GROUP, "db")
 CHECK = CheckDef("db", CheckKind.TCP, "127.0.0.1:3306")
-POLICY = ResourcePolicy(start_ns=80 * SECOND, monitor_ns=2 * SECOND)
+POLICY = ResourcePolicy(start_ns=80 * SECOND, monitor_ns=2 * SECOND, kill_after_ns=30 * SECOND)
 
 both_modes = pytest.mark.parametrize("nodes", [2, pytest.param(3, marks=pytest.mark.slow)])
 both_stages = pytest.mark.parametrize("stage", ["operation", "check"])
@@ -166,6 +166,52 @@ def test_first_passed_check_ends_the_allowance() -> None:
     c.owner.failing_checks.add(CHECK.name)
     c.run(5)
     assert (c.stops, c.counts["resource-failed"]) == (["node1"], 1)
+
+
+def begin_own_recovery() -> Recovery:
+    c = start_recovery("check")
+    c.owner.failing_checks.clear()
+    c.run(5)
+    c.owner.is_recovering = True
+    c.owner.failing_checks.add(CHECK.name)
+    c.run(6)
+    return c
+
+
+def test_recovery_of_a_running_database_is_an_outage_without_a_restart() -> None:
+    c = begin_own_recovery()
+    assert c.owner.hot_restart(c.owner.config) == ""
+    c.run(20)
+    assert (c.summary, c.counts["resource-recovering"]) == (("starting", set()), 1)
+    c.owner.failing_checks.clear()
+    c.run(6)
+    assert (c.summary, c.stops, c.counts["group-started"]) == (("started", set()), [], 2)
+
+
+def test_database_that_exits_during_its_recovery_moves() -> None:
+    c = begin_own_recovery()
+    c.owner.kill_services()
+    c.run(4)
+    assert (c.hosts, c.counts["start-failed"]) == (["node2"], 1)
+
+
+@pytest.mark.parametrize("has_failed", [True, False])
+def test_only_the_stop_after_a_failure_is_limited_and_shows_its_remaining_time(has_failed: bool) -> None:
+    c = start_recovery("check")
+    c.owner.failing_checks.clear()
+    c.run(5)
+    c.owner.agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
+    if has_failed:
+        c.owner.failing_checks.add(CHECK.name)
+    else:
+        c.owner.send_event(ShutdownRequested())
+    while not c.stops:
+        c.run(0.5)
+    c.run(10)
+    shown = [reason.text for reason in c.status.groups[0].reasons if reason.code == "why-stop-kills"]
+    assert shown == ["stopping db after a failure; it is killed in 20 s"] * has_failed
+    c.run(42)
+    assert c.counts["stop-failed"] == has_failed
 
 
 @pytest.mark.parametrize("remedy", ["passes", "corrected", "removed"])

@@ -1,0 +1,149 @@
+"""What is known about the services of the recipes (docs/decisions/0070-service-profiles.md).
+
+`PROFILES` is the only place for that knowledge. The commands that add a unit write its profile's settings to
+hbcore.yaml, so a later release can change them without changing a running cluster. The daemon reads only what keeps a
+database from being interrupted or from hanging: `recovery` and `kill_after_s`.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Mapping
+from typing import Literal, NamedTuple
+
+
+class RecoveryQuery(NamedTuple):
+    """How to ask a running database whether it is recovering from a crash.
+
+    Attributes:
+        command: The command line.
+        user: The user that runs it.
+        answer: The text in its output that means "yes".
+    """
+
+    command: str
+    user: str
+    answer: str
+
+
+class ServiceProfile(NamedTuple):
+    """One service, as one family of packages installs it.
+
+    In `PROFILES`, a text may name a group of the unit's pattern in braces. `find_profile` fills those in.
+
+    Attributes:
+        role: "database" for a service that needs storage, "web" for a web server, and "" for any other.
+        unit: A regular expression for the names of its units and init scripts, without ".service".
+        agents: The OCF agents that run the same program.
+        is_exclusive: Whether two copies at once would do harm.
+        data_dir: The directory below which its package keeps the data, or "".
+        check: Its health check, by key in hbcore.yaml. It must pass on every working installation.
+        recovery: For a database that can recover while its unit is active.
+        kill_after_s: The default of `kill_after`, or 0 for none.
+        log_file: Where it logs what is not in the journal, or "".
+    """
+
+    role: Literal["database", "web", ""]
+    unit: str
+    agents: tuple[str, ...] = ()
+    is_exclusive: bool = True
+    data_dir: str = ""
+    check: Mapping[str, str] = {}
+    recovery: RecoveryQuery | None = None
+    kill_after_s: int = 0
+    log_file: str = ""
+
+
+# A database that has died refuses connections at once, so only one that is busy or hangs gets this long.
+_PATIENT = {"interval": "2", "timeout": "15"}
+
+
+def _define_postgresql(unit: str, pg_isready: str, data_dir: str, log_file: str) -> ServiceProfile:
+    # The check's own timeout replaces that of pg_isready. As root, each run would log a failed login.
+    command = f"{pg_isready} --timeout 0"
+    return ServiceProfile(
+        "database",
+        unit,
+        agents=("pgsql",),
+        data_dir=data_dir,
+        check={"run": command, "user": "postgres", **_PATIENT},
+        # After the crash of one backend, the server replays its log without exiting.
+        recovery=RecoveryQuery(command, "postgres", "rejecting connections"),
+        kill_after_s=30,  # its units wait for an hour, and a shutdown that is requested early in a recovery never ends
+        log_file=log_file,
+    )
+
+
+def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
+    return ServiceProfile(
+        "database",
+        unit,
+        agents=("mysql",),
+        data_dir="/var/lib/mysql",
+        check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
+        kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
+    )
+
+
+# A web server has no check here, because no path answers with success on every site.
+PROFILES = (
+    _define_postgresql(  # Debian
+        r"postgresql@(?P<version>\d[\d.]*)-(?P<cluster>[\w.-]+)",
+        "pg_isready --cluster {version}/{cluster}",
+        "/var/lib/postgresql",
+        "/var/log/postgresql/postgresql-{version}-{cluster}.log",
+    ),
+    _define_postgresql(  # the RPMs of postgresql.org
+        r"postgresql-(?P<version>\d+)",
+        "/usr/pgsql-{version}/bin/pg_isready",
+        "/var/lib/pgsql",
+        "/var/lib/pgsql/{version}/data/log",
+    ),
+    _define_postgresql("postgresql", "pg_isready", "/var/lib/pgsql", "/var/lib/pgsql/data/log"),  # Red Hat
+    _define_mysql("mariadb", "mariadb-admin"),
+    _define_mysql("mysqld?", "mysqladmin"),
+    ServiceProfile("database", "redis(-server)?", agents=("redis",), data_dir="/var/lib/redis"),
+    ServiceProfile("web", "apache2?", agents=("apache",), is_exclusive=False, log_file="/var/log/apache2/error.log"),
+    ServiceProfile("web", "httpd", agents=("apache",), is_exclusive=False, log_file="/var/log/httpd/error_log"),
+    ServiceProfile("web", "nginx", agents=("nginx",), is_exclusive=False, log_file="/var/log/nginx/error.log"),
+    ServiceProfile("web", "lighttpd", is_exclusive=False, log_file="/var/log/lighttpd/error.log"),
+    ServiceProfile("web", "caddy", is_exclusive=False),
+    ServiceProfile("", "haproxy", is_exclusive=False),
+    # The units of the NFS server and of WireGuard stay active when their service, which is in the kernel, is gone.
+    ServiceProfile("", "nfs-(kernel-)?server", agents=("nfsserver",), check={"tcp": "2049"}),
+    ServiceProfile(
+        "",
+        r"wg-quick@(?P<interface>[\w=+.-]+)",
+        is_exclusive=False,
+        check={"run": "wg show {interface} listen-port", "interval": "1"},
+    ),
+    ServiceProfile("", "smbd?", check={"tcp": "445"}, log_file="/var/log/samba/log.smbd"),
+)
+
+
+@functools.lru_cache(maxsize=1024)  # the daemon asks for each checked resource after every step of the engine
+def find_profile(name: str) -> ServiceProfile | None:
+    """Return the profile of a unit or an init script, whose name may have "systemd:" and ".service" around it."""
+    unit = name.removeprefix("systemd:").removesuffix(".service")
+    for profile in PROFILES:
+        if match := re.fullmatch(profile.unit, unit):
+            values = match.groupdict()
+            recovery = profile.recovery
+            return profile._replace(
+                check={key: value.format_map(values) for key, value in profile.check.items()},
+                recovery=recovery and recovery._replace(command=recovery.command.format_map(values)),
+                log_file=profile.log_file.format_map(values),
+            )
+    return None
+
+
+def list_agent_profiles(agent: str) -> list[ServiceProfile]:
+    """Return the profiles whose units run the same program as an OCF agent, such as "pgsql"."""
+    return [profile for profile in PROFILES if agent in profile.agents]
+
+
+def has_role(name: str, role: str) -> bool:
+    """True if the profile of a unit or an init script has this `ServiceProfile.role`."""
+    profile = find_profile(name)
+    return profile is not None and profile.role == role
