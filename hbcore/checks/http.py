@@ -26,7 +26,12 @@ class HttpChecker:
     async def __aenter__(self) -> Self:
         connector = aiohttp.TCPConnector(limit=0, force_close=True, ssl=unverified_tls_context())
         jar = aiohttp.DummyCookieJar()
-        self._session = aiohttp.ClientSession(connector=connector, cookie_jar=jar, auto_decompress=False)
+        # `receive` needs the plain page, and decompressing one would let a server choose how much work a check is.
+        # aiohttp offers gzip unless told otherwise, and no header at all would permit any coding (RFC 9110, 12.5.3).
+        headers = {"Accept-Encoding": "identity"}
+        self._session = aiohttp.ClientSession(
+            connector=connector, cookie_jar=jar, headers=headers, auto_decompress=False
+        )
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 
 import pytest
 
@@ -62,3 +63,19 @@ async def test_proxy_check_sends_absolute_url_and_proxy_credentials() -> None:
     assert "Host: www.example.com\r\n" in requests[0]
     assert "Proxy-Authorization: Basic bWU6aHVudGVyMg==\r\n" in requests[0]
     assert "\r\nAuthorization" not in requests[0]
+
+
+async def test_receive_matches_a_page_that_the_server_would_compress() -> None:
+    """The default configurations of nginx and Apache compress HTML for a client that accepts it."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        head = await reader.readuntil(b"\r\n\r\n")
+        body = b"<h1>Test Page</h1>" * 20
+        coding = b""
+        if b"Accept-Encoding: identity\r\n" not in head:
+            body, coding = gzip.compress(body), b"Content-Encoding: gzip\r\n"
+        writer.write(b"HTTP/1.1 200 OK\r\n%sContent-Length: %d\r\n\r\n%s" % (coding, len(body), body))
+
+    async with listening(serve) as port:
+        for text in ("service=http\n request=/", "service=http_proxy\n request=http://www.example.com/"):
+            assert (await run_check(make_check(f'{text}\n receive="Test Page"', port))).ok
