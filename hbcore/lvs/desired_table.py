@@ -26,6 +26,7 @@ from hbcore.host.netlink.ipvs import (
     ONE_PACKET,
     PERSISTENT,
     SCHEDULER_FLAGS,
+    IpvsEntry,
     IpvsServerKey,
     IpvsServerOptions,
     IpvsServiceKey,
@@ -136,8 +137,8 @@ def select_servers(
     """Return the real servers that belong in a service's IPVS entry, with their options.
 
     A drained server (one being taken out of service) stays with weight 0 while it is healthy, so that it keeps its
-    connections. A failed server is omitted, or gets weight 0 with `quiescent`. If no server takes new connections, the
-    fallback server is added, unless the check type is `off`.
+    connections and persistent clients. A failed server is omitted, or gets weight 0 if `keeps_failed_servers`. If no
+    server takes new connections, the fallback server is added, unless the check type is `off`.
 
     Args:
         virtual: The resolved virtual service.
@@ -151,15 +152,41 @@ def select_servers(
         server = to_server(virtual, real)
         is_healthy = build_check(virtual, real) in healthy
         if is_drained(virtual, real, maintenance):
-            if is_healthy or virtual.quiescent:
+            if is_healthy or keeps_failed_servers(virtual):
                 drained[server] = _build_server_options(real, 0)
         elif is_healthy:
             up[server] = _build_server_options(real, real.weight)
-        elif virtual.quiescent:
+        elif keeps_failed_servers(virtual):
             down[server] = _build_server_options(real, 0)
     if not up and virtual.fallback is not None and virtual.checktype != "off":
         up[to_server(virtual, virtual.fallback)] = _build_server_options(virtual.fallback, 1)
     return {**down, **drained, **up}
+
+
+def keeps_failed_servers(virtual: VirtualServiceConfig) -> bool:
+    """True if a failed server stays in the table with weight 0, which preserves its established connections.
+
+    `quiescent` asks for that, but a persistent service cannot have it. To the kernel, such a server looks like a
+    drained one, and a single sysctl decides for the whole host whether both keep their persistent clients or both lose
+    them. Clients of a failed server must move, and those of a drained one must not, so the failed one is removed.
+    """
+    return virtual.quiescent and not virtual.persistent
+
+
+def list_presumed_healthy(
+    virtual: VirtualServiceConfig, entry: IpvsEntry, maintenance: Collection[LvsEndpoint]
+) -> Iterator[HealthCheck]:
+    """Yield the checks of the servers that were healthy when `entry` was written, perhaps by an earlier process.
+
+    They count as healthy until they have a result. That includes a drained server, which would otherwise be removed for
+    a moment, and lose the sessions that the drain is waiting for.
+    """
+    present = {server.ip for server in entry.servers}
+    active = {server.ip for server, options in entry.servers.items() if options.weight}
+    for real in virtual.real_servers:
+        proves_health = is_drained(virtual, real, maintenance) and not keeps_failed_servers(virtual)
+        if real.endpoint.host in (present if proves_health else active):
+            yield build_check(virtual, real)
 
 
 def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintenance: Collection[LvsEndpoint]) -> bool:

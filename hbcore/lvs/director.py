@@ -219,19 +219,13 @@ class LoadBalancer:
         return {desired_table.to_service(virtual) for virtual in self.virtuals}
 
     def _update_checks(self) -> None:
-        """Update the set of health checks. A server with a nonzero weight in the kernel's table starts as healthy."""
+        """Update the set of health checks. A new check starts with the state that the kernel's table implies."""
         checks = set[HealthCheck]()
         up = set[HealthCheck]()
         for virtual in self.virtuals:
-            entry = self.ipvs.table.get(desired_table.to_service(virtual))
-            active_ips = (
-                {server.ip for server, options in entry.servers.items() if options.weight} if entry else set[str]()
-            )
-            for real in virtual.real_servers:
-                check = desired_table.build_check(virtual, real)
-                checks.add(check)
-                if check.ip in active_ips:
-                    up.add(check)
+            checks.update(desired_table.build_check(virtual, real) for real in virtual.real_servers)
+            if entry := self.ipvs.table.get(desired_table.to_service(virtual)):
+                up.update(desired_table.list_presumed_healthy(virtual, entry, self.maintenance))
         self.monitor.set_checks(checks, up)
 
     async def _sync_table(self) -> None:

@@ -39,8 +39,9 @@ MASTER, BACKUP = 1, 2  # IP_VS_STATE_*
 # never is. See ipvs-sysctl in the kernel documentation.
 SYNC_SYSCTLS = {"sync_threshold": "0 0", "sync_refresh_period": "10"}  # the period is in seconds
 # When a real server is removed, its clients get an error at their next packet and can reconnect; by default their
-# packets are silently dropped. Persistent clients of a drained server are assigned to another one.
-EXPIRE_SYSCTLS = {"expire_nodest_conn": "1", "expire_quiescent_template": "1"}
+# packets are silently dropped. Persistent clients stay on a server with weight 0, so that a drain lets their sessions
+# finish. That is the kernel's default, but it is set, because another load balancer may have changed it since the boot.
+EXPIRE_SYSCTLS = {"expire_nodest_conn": "1", "expire_quiescent_template": "0"}
 SYNC_MAXLEN_BYTES = 1  # one connection per message; a larger message would be held until it is full
 
 
@@ -143,7 +144,7 @@ class IpvsClient:
         self._socket.close()
 
     def enable_expiry(self, proc: Path = Path("/proc")) -> None:
-        """Make connections to removed servers, and persistence templates for drained servers, expire."""
+        """Make the connections and persistence of a server expire when it is removed, and only then."""
         _write_sysctls(EXPIRE_SYSCTLS, proc)
 
     def read_table(self) -> IpvsTable:

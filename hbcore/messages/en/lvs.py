@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 MESSAGES: dict[str, str] = {
-    "help-lb-drain": "Send no new connections to a real server. Existing ones continue.",
+    "help-lb-drain": "Send no new clients to a real server. Existing connections and persistent sessions continue.",
     "example-lb-drain": "hbctl lb drain 192.168.100.3",
     "help-lb-restore": "Give a drained real server its weight back.",
     "example-lb-restore": "hbctl lb restore 192.168.100.3",

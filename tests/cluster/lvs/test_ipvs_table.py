@@ -91,6 +91,53 @@ def test_ipvs_table_follows_configuration_and_server_health(machine: UmlCluster)
     wait_servers({SERVER1: 0, FALLBACK: 1})
     write("-A -t 10.9.0.100:80 -s rr\n-a -t 10.9.0.100:80 -r 127.0.0.3:80 -g -w 7\n")  # ipvsadm-save format
     wait_servers({SERVER2: 7})
-    assert machine.run("one", "cat /proc/sys/net/ipv4/vs/expire_*").split() == ["1", "1"]
+    assert machine.run("one", "cat /proc/sys/net/ipv4/vs/expire_*").split() == ["1", "0"]
     machine.run("one", "kill $(pgrep -f hbcore.lvs)")
     until(lambda: ipvs_table(machine) == {UNMANAGED: {}}, WAIT_S, POLL_S)
+
+
+PERSISTENT_FILE = """checkinterval=1
+failurecount=1
+virtual=10.9.0.100:80
+    real=10.9.0.2:80 masq
+    real=10.9.0.3:80 masq
+    checktype=connect
+    scheduler=rr
+    persistent=600
+    quiescent=yes
+"""
+START_PERSISTENT = f"""{LOAD_MODULES % "ip_vs ip_vs_rr"}{WEB}
+ip address add 10.9.0.100/32 dev lo
+for n in 2 3; do ip address add 10.9.0.$n/32 dev lo; serve 10.9.0.$n; done
+echo 1 >/proc/sys/net/ipv4/vs/expire_quiescent_template
+setsid python -m hbcore.lvs /run/host/ldirectord.cf >/run/host/director.err 2>&1 &
+"""
+ASK = """python -IS -c 'import socket
+with socket.create_connection(("10.9.0.100", 80), 30) as client:
+    port = f"{client.getsockname()[1]:04X}"
+    print(*(fields[5] for fields in map(str.split, open("/proc/net/ip_vs_conn")) if fields[2:5:2] == [port, "0050"]))'
+"""
+
+
+@pytest.mark.slow
+def test_persistent_client_stays_on_a_drained_server_until_that_fails(machine: UmlCluster) -> None:
+    file = machine.directory("one") / "ldirectord.cf"
+    addresses = {"0A090002": "10.9.0.2", "0A090003": "10.9.0.3"}
+
+    def wait_weights(weights: dict[str, int]) -> None:
+        servers = {f"{server}:0050": weight for server, weight in weights.items()}
+        until(lambda: ipvs_table(machine) == {MANAGED: servers}, WAIT_S, POLL_S)
+
+    file.write_text(PERSISTENT_FILE)
+    machine.run("one", START_PERSISTENT)
+    wait_weights(dict.fromkeys(addresses, 1))
+    first = machine.run("one", ASK).strip()
+    (other,) = addresses.keys() - {first}
+    real = f"{addresses[first]}:80 masq"
+    file.with_suffix(".new").write_text(PERSISTENT_FILE.replace(real, f"{real} 0"))
+    file.with_suffix(".new").rename(file)
+    wait_weights({first: 0, other: 1})
+    assert machine.run("one", ASK).strip() == first
+    machine.run("one", f"kill $(cat /run/{addresses[first]})")
+    wait_weights({other: 1})
+    assert machine.run("one", ASK).strip() == other

@@ -66,6 +66,22 @@ def test_quiescent_keeps_a_failed_server_with_weight_zero() -> None:
     assert server_weights(web, 1) == {SERVER1: 0, SERVER2: 1}
 
 
+def test_persistent_service_removes_a_failed_server_even_if_quiescent() -> None:
+    """With weight 0, it would keep its persistent clients, as a drained server does."""
+    web = parse_service(WEB + "\tquiescent=yes\n\tpersistent=600\n")
+    drained = {LvsEndpoint("10.0.0.1")}
+    assert server_weights(web, 1) == server_weights(web, 1, maintained=drained) == {SERVER2: 1}
+    assert server_weights(web, 0, 1, maintained=drained) == {SERVER1: 0, SERVER2: 1}
+
+
+def test_new_process_keeps_a_drained_server_but_does_not_revive_a_failed_one() -> None:
+    web = parse_service(WEB + "\tquiescent=yes\n\tpersistent=600\n")
+    entry = IpvsEntry(IpvsServiceOptions(), {SERVER1: IpvsServerOptions(weight=0), SERVER2: IpvsServerOptions()})
+    for drained, expected in (({LvsEndpoint("10.0.0.1")}, {SERVER1, SERVER2}), (set(), {SERVER2})):
+        healthy = set(desired_table.list_presumed_healthy(web, entry, drained))
+        assert set(select_servers(web, healthy, drained)) == expected
+
+
 def test_healthy_server_in_maintenance_stays_with_weight_zero() -> None:
     web = parse_service(WEB)
     assert server_weights(web, 0, 1, maintained={LvsEndpoint("10.0.0.1")}) == {SERVER1: 0, SERVER2: 1}
