@@ -2,7 +2,7 @@
 
 `dispatcher` runs in hbcored or in the service hbtui-pacemaker. It passes the incidents from
 `hbcore.api.analysis.incidents` to `notifications`, which decides when this node must report one. `compose` writes the
-message. The dispatcher queues it and starts `delivery` as a helper process, which sends it with apprise. Each
-successful notification is logged as an event, from which the other nodes learn not to repeat it. See
+message. The dispatcher queues it and starts `delivery` as a helper process, which sends it with apprise or
+`webhook`. Each successful notification is logged as an event, from which the other nodes learn not to repeat it. See
 docs/decisions/0053.
 """

@@ -1,4 +1,4 @@
-"""Deliver notifications with apprise, in a helper process of hbcored and for `hbctl alert test`.
+"""Deliver notifications to webhooks and with apprise, in a helper process of hbcored and for `hbctl alert test`.
 
 `python -m hbcore.alerts.delivery` reads a `DeliveryRequest` from standard input and prints one line with a
 `DeliveryResult` for each target. It is a separate process because importing apprise takes 0.6 s and 45 MB.
@@ -24,6 +24,8 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.alerts.compose import AlertKind, AlertMessage, DeliveryRequest, DeliveryResult
+from hbcore.alerts.webhook import Webhook, parse_webhook, post_alert
+from hbcore.api.sanitize import sanitize_text
 from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES
 from hbcore.config.parsers.alert_targets import parse_target_file
 from hbcore.config.syntax.lines import ProblemReport
@@ -34,8 +36,8 @@ from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import AlertTarget, Problem, SourceLocation, is_shared_secret
 
 DELIVERY_TIMEOUT_S = 25.0  # must be below hbcore.alerts.dispatcher.HELPER_TIMEOUT_S
+MAX_REPLY_CHARS = 65536  # the longest status line of http.client; a secret must not be cut before it is redacted
 MIN_SECRET_CHARS = 4  # shorter parts of a URL are not treated as secrets
-WEBHOOK_SCHEMES = {"http": "json", "https": "jsons"}  # for URLs that apprise does not recognize as a service
 # Extracts the cause from an exception that apprise logs: a system error, a timeout or an SMTP reply.
 ERROR_PATTERN = re.compile(r"\[Errno -?\d+\] ([^'\")]+)|(timed out|\(\d{3}, .*\))")
 DOUBLE_FULL_STOP = re.compile(r"(?<![.。])([.。])[.。]$")  # Pacemaker's reasons are complete sentences
@@ -52,7 +54,7 @@ class AlertDestination(Struct, frozen=True):
         location: Where it is configured, as FILE:LINE.
         host: Its scheme and host, without secrets.
         secrets: The parts of its URL to redact from error messages.
-        notifier: The apprise plugin instance that sends to it.
+        notifier: The `Webhook`, or the apprise plugin instance that sends to it.
     """
 
     location: str
@@ -147,7 +149,7 @@ def read_secret_file(path: str) -> str:
 
 
 def parse_destination(target: AlertTarget) -> AlertDestination:
-    """Create the apprise notifier for a target from `expand_targets`.
+    """Create the notifier for a target from `expand_targets`.
 
     Raises:
         InvalidAlertTargetError: apprise does not accept the URL, or the target is an unreadable or empty file.
@@ -160,14 +162,15 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     logger = logging.getLogger("apprise")
     logger.propagate = False
     logger.addHandler(logging.NullHandler())  # otherwise it would print parts of URLs
-    scheme, _, rest = target.to.partition("://")
-    notifier = apprise.Apprise.instantiate(target.to)
-    if notifier is None and scheme in WEBHOOK_SCHEMES:
-        notifier = apprise.Apprise.instantiate(f"{WEBHOOK_SCHEMES[scheme]}://{rest}")
-    if not isinstance(notifier, apprise.NotifyBase):
+    service = apprise.Apprise.instantiate(target.to)
+    notifier = parse_webhook(target.to) if service is None else service
+    if isinstance(notifier, Webhook):
+        host = notifier.origin
+    elif isinstance(notifier, apprise.NotifyBase):
+        redacted_url = urlsplit(_format_url(notifier, privacy=True))
+        host = f"{target.to.partition('://')[0]}://{redacted_url.netloc.rpartition('@')[2]}"
+    else:
         raise InvalidAlertTargetError(coded("alert-unsupported-url"))
-    redacted_url = urlsplit(_format_url(notifier, privacy=True))
-    host = f"{scheme}://{redacted_url.netloc.rpartition('@')[2]}"
     tokens = {
         token
         for token in re.split(r"[/:@?&=#,;+]", f"{target.to} {unquote(target.to)}")
@@ -186,7 +189,9 @@ def _format_url(notifier: Any, *, privacy: bool) -> str:
 
 
 def _has_secret(destination: AlertDestination) -> bool:
-    """True if apprise considers part of the destination's URL a secret."""
+    """True if part of the destination's URL is known to be a secret."""
+    if isinstance(destination.notifier, Webhook):
+        return False  # the parser of hbcore.yaml has rejected a password, and a secret in the query
     return _format_url(destination.notifier, privacy=True) != _format_url(destination.notifier, privacy=False)
 
 
@@ -196,19 +201,28 @@ def format_location(location: SourceLocation) -> str:
 
 def _send(destination: AlertDestination, title: str, body: str, kind: AlertKind, errors: dict[str, str]) -> None:
     """Send one notification, in its own thread, and store the error in `errors`; "" means success."""
+    try:
+        if not title:
+            reason = ""
+        elif isinstance(destination.notifier, Webhook):
+            reason = sanitize_text(post_alert(destination.notifier, title, body, kind), MAX_REPLY_CHARS)
+        else:
+            reason = _notify_service(destination.notifier, title, body, kind)
+    except Exception as error:  # apprise has about a hundred plugins, which may raise anything
+        reason = type(error).__name__
+    errors[destination.location] = _redact(destination.secrets, reason)
+
+
+def _notify_service(notifier: Any, title: str, body: str, kind: AlertKind) -> str:
+    """Send a notification with an apprise plugin. Return "" on success, or else the reason."""
     from apprise import NotifyType
 
     handler = _AppriseErrorHandler(threading.get_ident())
     logger = logging.getLogger("apprise")
     logger.setLevel(logging.DEBUG)
     logger.addHandler(handler)
-    try:
-        succeeded = not title or destination.notifier.notify(
-            title=title, body=body, body_format="text", notify_type=NotifyType(kind)
-        )
-        errors[destination.location] = "" if succeeded else _redact(destination.secrets, handler.reason)
-    except Exception as error:  # apprise has about a hundred plugins, which may raise anything
-        errors[destination.location] = _redact(destination.secrets, type(error).__name__)
+    succeeded = notifier.notify(title=title, body=body, body_format="text", notify_type=NotifyType(kind))
+    return "" if succeeded else handler.reason
 
 
 class _AppriseErrorHandler(logging.Handler):
