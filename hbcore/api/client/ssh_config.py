@@ -44,6 +44,7 @@ _OPENSSH_ONLY_KEYWORDS = (
     "RevokedHostKeys",
     "VerifyHostKeyDNS",
 )
+_ROUTE_KEYWORDS = ("bindaddress", "bindinterface", "controlpath")
 
 
 class SshSettings(Struct, frozen=True):
@@ -60,6 +61,8 @@ class SshSettings(Struct, frozen=True):
         min_rsa_bits: The size of the smallest acceptable RSA host key (RequiredRSASize).
         jump_hosts: The ProxyJump hosts, nearest first.
         proxy_command: The ProxyCommand, or "".
+        has_other_route: ssh may reach the host although a plain connection does not: from another source address, or
+            through a shared connection.
         accept_new: Trust and save the key of an unknown host without asking (StrictHostKeyChecking accept-new or no).
         refuse_new: Refuse an unknown host without asking (StrictHostKeyChecking yes).
         unsupported: The name of a host key setting that the built-in client cannot honor, or "".
@@ -77,6 +80,7 @@ class SshSettings(Struct, frozen=True):
     min_rsa_bits: int
     jump_hosts: tuple[str, ...] = ()
     proxy_command: str = ""
+    has_other_route: bool = False
     accept_new: bool = False
     refuse_new: bool = False
     unsupported: str = ""
@@ -86,10 +90,12 @@ def load_ssh_settings(target: ConnectionTarget) -> SshSettings:
     """Return the settings for `target`. Its own user and port take precedence over ssh_config."""
     if options := _query_ssh(target):
         return _build_settings(target, options)
-    settings = _build_settings(target, _parse_with_paramiko(target))
-    if shutil.which("ssh"):  # it has rejected the configuration, so the effective settings are unknown
-        return replace(settings, unsupported="ssh_config")
-    return settings
+    if shutil.which("ssh"):
+        # It has rejected the configuration, or a `Match exec` is slow, so the effective settings are unknown.
+        with suppress(Exception):  # paramiko may reject it too, with various exceptions
+            return replace(_build_settings(target, _parse_with_paramiko(target)), unsupported="ssh_config")
+        return replace(_build_settings(target, {}), unsupported="ssh_config")
+    return _build_settings(target, _parse_with_paramiko(target))
 
 
 def list_ssh_hosts() -> list[str]:
@@ -203,6 +209,7 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
             hop.strip().removeprefix("ssh://") for hop in get_option("proxyjump").split(",") if hop.strip()
         ),
         proxy_command=get_option("proxycommand"),
+        has_other_route=any(map(get_option, _ROUTE_KEYWORDS)),
         accept_new=strictness in _ACCEPT_NEW_VALUES,
         refuse_new=strictness in ("yes", "true"),
         unsupported=next(iter(unsupported), ""),
@@ -215,4 +222,4 @@ def _is_literal_path(path: Path) -> bool:
 
 
 def _expand_path(text: str) -> Path:
-    return Path(text.strip('"').replace("%d", str(Path.home()))).expanduser()
+    return Path(os.path.expanduser(text.strip('"').replace("%d", str(Path.home()))))  # Path's would raise for ~UNKNOWN

@@ -53,9 +53,14 @@ logging.getLogger("paramiko").propagate = False
 
 
 class ParamikoTransport:
-    """A transport to the standard streams of a remote command, using paramiko."""
+    """A transport to the standard streams of a remote command, using paramiko.
+
+    Attributes:
+        unsaved_host_keys: The known_hosts lines of the keys that the user has accepted for this connection only.
+    """
 
     def __init__(self, target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> None:
+        self.unsaved_host_keys: list[str] = []
         self._target = target
         self._command = command
         self._host_key_prompt = host_key_prompt
@@ -259,7 +264,9 @@ class ParamikoTransport:
             answer = "abort"
         if answer == "save":
             _save_host_key(name, key)
-        elif answer != "once":
+        elif answer == "once":
+            self.unsaved_host_keys.append(_format_host_key(name, key))
+        else:
             raise ControlError("host-key-refused", name=name)
 
 
@@ -361,12 +368,16 @@ def _format_key_removal(known: KnownHost) -> str:
     return " && ".join(shlex.join(["ssh-keygen", "-f", str(path), "-R", known.name]) for path in paths)
 
 
+def _format_host_key(name: str, key: paramiko.PKey) -> str:
+    return f"{name} {key.get_name()} {key.get_base64()}\n"
+
+
 def _save_host_key(name: str, key: paramiko.PKey) -> None:
     path = hbtui_known_hosts_path()
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "w") as file:
-            file.write(f"{name} {key.get_name()} {key.get_base64()}\n")
+            file.write(_format_host_key(name, key))
     except OSError as error:
         raise ControlError("host-key-not-saved", path=path, error=_describe_error(error)) from None
 

@@ -1,7 +1,7 @@
 """The transport between an API client and a node: its interface, the local socket, and SSH exit codes.
 
 A transport only moves bytes, and `close()` never waits for the other side. The SSH timeouts and `translate_ssh_exit`
-are shared by the two SSH transports, `ssh` and `ssh_paramiko`.
+are shared by the two SSH transports, `ssh_program` and `ssh_paramiko`.
 """
 
 from __future__ import annotations

@@ -102,6 +102,10 @@ MESSAGES: dict[str, str] = {
     "ssh-required": "The built-in SSH client cannot apply {setting} for {host}. Install ssh, and unset HBCORE_SSH.",
     "host-key-too-short": "The RSA host key of {name} has fewer than {bits} bits (RequiredRSASize). Replace the key.",
     "ssh-failed": "SSH to {host} failed: {output}.",
+    "ssh-host-key-unknown": "ssh does not trust the host key of {host} or of its jump host. Connect once with ssh, and "
+    "verify the key.",
+    "ssh-host-key-changed": "The host key of {host} or of its jump host has CHANGED: someone may be intercepting the "
+    "connection. Connect with ssh to see which key.",
     "unknown-host": "Cannot resolve the host name {host}.",
     "unreachable": "Cannot connect to {host} port {port}: {error}.",
     "ssh-auth": "SSH authentication failed for {user}@{host} (keys tried: {tried}). Load the right key with ssh-add.",

@@ -52,6 +52,16 @@ async def test_unknown_host_is_connected_only_once_the_user_trusts_it(place: Ssh
     assert action.verb == "standby" and actor.tool == "hbtui" and actor.ssh.startswith("127.0.0.1 ")
 
 
+async def test_host_key_dialog_works_for_a_login_that_needs_ssh(place: SshNode) -> None:
+    (place.dir / "key").rename(place.dir / "127.0.0.1.key")
+    place.write_ssh_config(f"IdentityFile {place.dir}/%h.key")
+    place.known_hosts.write_text("")
+    async with connected_tui(place) as tui:
+        await tui.shows("SHA256:")
+        await tui.click("o Trust")
+        await tui.shows("via node1")
+
+
 async def test_peer_name_that_resolves_to_the_same_node_is_not_a_second_view(place: SshNode) -> None:
     place.write_ssh_config(f"Host {NODE2}\n  HostName 127.0.0.1\n  Port {place.port}")
     async with connected_tui(place) as tui:

@@ -13,6 +13,7 @@ import os
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -34,8 +35,9 @@ from hbcore.api.client.public import (
 from hbcore.api.client.ssh import create_ssh_transport
 from hbcore.api.client.ssh_config import load_ssh_settings
 from hbcore.api.client.ssh_paramiko import AUTH_TIMEOUT_S
+from hbcore.api.client.ssh_program import OpenSshTransport
 from hbcore.api.client.target import ConnectionTarget, parse_host
-from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S
+from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S, HostKeyPrompt
 from hbcore.api.schema.actions import Action
 from tests.support.api.memory_backend import sample_status
 from tests.support.api.sshd import HBCTL, TIMEOUT_S, USER, SshNode, _keygen, place
@@ -354,6 +356,94 @@ async def test_passphrase_protected_key_is_named_in_the_error(place: SshNode) ->
     with pytest.raises(ControlError, match=r"key \(encrypted: load it with ssh-add\)"):
         async with connect("node1"):
             pass
+
+
+# -- handing over to ssh -----------------------------------------------------------------------------------------------
+
+ONLY_SSH_FINDS_KEY = "IdentityFile {dir}/%h.key"
+ONLY_SSH_CONNECTS = "ProxyCommand ssh -F $HBCORE_SSH_CONFIG -W %h:%p -p %p 127.0.0.2"
+
+
+def _require_ssh(place: SshNode, setting: str) -> None:
+    """Configure a login that the built-in client cannot perform."""
+    if setting == ONLY_SSH_FINDS_KEY:
+        (place.dir / "key").rename(place.dir / "127.0.0.1.key")
+    place.write_ssh_config(setting.format(dir=place.dir))
+
+
+async def _get_error(prompt: HostKeyPrompt | None = None) -> ControlError:
+    with pytest.raises(ControlError) as error:
+        async with connect("node1", host_key_prompt=prompt):
+            pass
+    return error.value
+
+
+@pytest.mark.parametrize("setting", [ONLY_SSH_FINDS_KEY, ONLY_SSH_CONNECTS], ids=["key", "route"])
+async def test_ssh_logs_in_where_the_built_in_client_cannot(
+    place: SshNode, monkeypatch: pytest.MonkeyPatch, setting: str
+) -> None:
+    _require_ssh(place, setting)
+    place.config.write_text(place.config.read_text() + "Host node1\nRemoteCommand tmux attach\nRequestTTY force\n")
+    assert await _connects()
+    monkeypatch.setenv("HBCORE_SSH", "paramiko")
+    assert not await _connects()
+
+
+async def test_key_that_is_trusted_once_reaches_ssh_and_is_not_kept(
+    place: SshNode, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    _require_ssh(place, ONLY_SSH_FINDS_KEY)
+    place.known_hosts.write_text("")
+    assert await _connects()
+    assert (os.listdir(tmp_path), place.known_hosts.read_text(), hbtui_known_hosts_path().exists()) == ([], "", False)
+
+
+@pytest.mark.parametrize(
+    ("is_known", "answer", "code"),
+    [(True, "save", "host-key-changed"), (False, "abort", "host-key-refused"), (False, "", "host-key-unknown")],
+)
+async def test_refused_host_key_is_not_handed_over(
+    place: SshNode, monkeypatch: pytest.MonkeyPatch, is_known: bool, answer: str, code: str
+) -> None:
+    monkeypatch.setattr(OpenSshTransport, "open", AsyncMock(side_effect=AssertionError("ssh was started")))
+    _require_ssh(place, ONLY_SSH_FINDS_KEY)
+    place.trust_host_key(place.dir / "key.pub")
+    if not is_known:
+        place.known_hosts.write_text("")
+    assert (await _get_error(AsyncMock(return_value=answer) if answer else None)).code == code
+
+
+@pytest.mark.parametrize(("strictness", "code"), [("no", "host-key-changed"), ("ask", "host-key-unknown")])
+async def test_ssh_refuses_a_host_key_that_the_built_in_client_never_saw(
+    place: SshNode, strictness: str, code: str
+) -> None:
+    _require_ssh(place, f"{ONLY_SSH_CONNECTS}\nStrictHostKeyChecking {strictness}")
+    known = f"[127.0.0.2]:{place.port} {(place.dir / 'host.pub').read_text()}"
+    changed = f"[127.0.0.1]:{place.port} {(place.dir / 'key.pub').read_text()}"
+    place.known_hosts.write_text(known + changed * (code == "host-key-changed"))
+    assert (await _get_error()).code == code
+
+
+@pytest.mark.parametrize("setting", ["", HAND_OVER])
+async def test_login_that_ssh_fails_too_is_not_retried(place: SshNode, setting: str) -> None:
+    place.write_ssh_config(setting)
+    (place.dir / "authorized_keys").write_text("")
+    assert (await _get_error()).code == "ssh-auth"
+
+
+async def test_unreachable_host_is_handed_over_only_if_ssh_has_another_route(place: SshNode) -> None:
+    shared = f"ControlPath {place.dir}/shared"
+    argv = ["ssh", "-F", str(place.config), "-o", shared, "-MN", "node1"]
+    with subprocess.Popen(argv, stdin=subprocess.DEVNULL) as master:
+        try:
+            until((place.dir / "shared").exists, TIMEOUT_S, 0.02)
+            place.config.write_text(place.config.read_text().replace("127.0.0.1", "127.0.0.3"))
+            assert (await _get_error()).code == "unreachable"
+            place.config.write_text(f"{shared}\n{place.config.read_text()}")
+            assert await _connects()
+        finally:
+            master.terminate()
 
 
 # -- ssh_config --------------------------------------------------------------------------------------------------------

@@ -1,0 +1,133 @@
+"""Transports to the standard streams of a local program, such as ssh."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections import deque
+from collections.abc import Sequence
+
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.client.transport import MAX_REPLY_BYTES, SSH_CONNECT_TIMEOUT_S, SSH_KEEPALIVE_S, translate_ssh_exit
+from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import sanitize_text
+
+_STDERR_TAIL_BYTES = 2000
+# These settings are meant for the user's own logins. A command would conflict with ours or write into its stream, and
+# the port of a forwarding may be taken by such a login. scp(1) overrides them too.
+_NO_SESSION_SETTINGS = ("-o", "RemoteCommand=none", "-o", "PermitLocalCommand=no", "-o", "ClearAllForwardings=yes")
+
+
+class ProcessTransport:
+    """A transport to the standard streams of a local program.
+
+    `missing_code` is the error if it is not installed. Without `has_terminal`, neither it nor its children can prompt.
+    """
+
+    def __init__(
+        self, target: ConnectionTarget, argv: Sequence[str], missing_code: str, *, has_terminal: bool = True
+    ) -> None:
+        self._target = target
+        self._argv = argv
+        self._missing_code = missing_code
+        self._has_terminal = has_terminal
+        self._process: asyncio.subprocess.Process | None = None
+        self._stderr: deque[bytes] = deque(maxlen=20)
+        self._tasks: list[asyncio.Task[None]] = []
+        self._exit_status: int | None = None
+
+    @property
+    def stderr(self) -> str:
+        """The end of what the program has written to its standard error."""
+        return b"".join(self._stderr)[-_STDERR_TAIL_BYTES:].decode("utf-8", "replace")
+
+    async def open(self) -> asyncio.StreamReader:
+        pipe = asyncio.subprocess.PIPE
+        try:
+            process = await asyncio.create_subprocess_exec(
+                *self._argv,
+                stdin=pipe,
+                stdout=pipe,
+                stderr=pipe,
+                limit=MAX_REPLY_BYTES,
+                start_new_session=not self._has_terminal,
+            )
+        except FileNotFoundError:
+            raise ControlError(self._missing_code, host=self._target) from None
+        self._process = process
+        assert process.stdout is not None and process.stderr is not None, "stdout and stderr must be pipes"
+        reader = asyncio.StreamReader(MAX_REPLY_BYTES)
+        self._tasks = [
+            asyncio.create_task(self._collect_stderr(process.stderr)),
+            asyncio.create_task(self._forward_stdout(process, process.stdout, reader)),
+        ]
+        return reader
+
+    async def _collect_stderr(self, stderr: asyncio.StreamReader) -> None:
+        while chunk := await stderr.read(_STDERR_TAIL_BYTES):
+            self._stderr.append(chunk)
+
+    async def _forward_stdout(
+        self, process: asyncio.subprocess.Process, stdout: asyncio.StreamReader, reader: asyncio.StreamReader
+    ) -> None:
+        """Copy stdout to `reader`, delaying end of file until `get_exit_error` has the exit status."""
+        while chunk := await stdout.read(65536):
+            reader.feed_data(chunk)
+        self._exit_status = await process.wait()
+        await asyncio.wait(self._tasks[:1], timeout=0.5)
+        reader.feed_eof()
+
+    def write(self, data: bytes) -> None:
+        if self._process is not None and self._process.stdin is not None:
+            self._process.stdin.write(data)
+
+    def get_exit_error(self) -> ControlError | None:
+        stderr = self.stderr
+        if self._exit_status == 255:  # ssh(1): an error of ssh itself
+            return ControlError(
+                "ssh-failed",
+                host=self._target,
+                output=sanitize_text(stderr.strip().rpartition("\n")[2], 300).removesuffix("."),
+            )
+        return translate_ssh_exit(str(self._target), self._exit_status, stderr)
+
+    def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        if self._process is not None:
+            # This kills ssh and also closes the pipes, which a surviving ProxyCommand would keep open.
+            with contextlib.suppress(PermissionError):  # sudo cannot be killed, but exits when its pipes are closed
+                self._process._transport.close()  # type: ignore[attr-defined]
+
+    async def wait_closed(self) -> None:
+        if self._process is not None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(0.5):
+                    await self._process.wait()
+
+
+class OpenSshTransport(ProcessTransport):
+    """A transport that runs the ssh program.
+
+    It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
+    """
+
+    def __init__(
+        self, target: ConnectionTarget, command: str, options: Sequence[str] = (), *, has_terminal: bool = True
+    ) -> None:
+        config = os.environ.get("HBCORE_SSH_CONFIG")
+        argv = [
+            "ssh",
+            "-T",
+            *(["-F", config] if config else []),
+            "-o",
+            "BatchMode=yes",
+            *_NO_SESSION_SETTINGS,
+            *options,
+        ]
+        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
+        argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
+        if target.address:  # a shared connection to `target.host` would lead to another node
+            argv += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
+        super().__init__(target, [*argv, "--", target.host, command], "no-ssh", has_terminal=has_terminal)
