@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from hbcore.admin.check import keepalived_use
 from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
 from hbcore.agents.search_path import SEARCH_PATH, check_executable, check_interpreter
 from hbcore.config.syntax.lines import ProblemReport
@@ -22,13 +23,6 @@ from hbcore.trusted_paths import find_replaceable
 MAX_SCRIPT_BYTES = 256 << 10  # how much of a script is searched
 INTERPRETER = re.compile(r"(ba|da|k|z)?sh|perl|python[0-9.]*")
 
-_COMMENT_OR_MESSAGE = re.compile(r"""(?<!\S)#.*|\b(?:echo|printf|logger|log)\s(?:"[^"\n]*"|'[^'\n]*'|[^;&|\n])*""")
-_KEEPALIVED = re.compile(r"(?<![\w-])keepalived(?:\.service|\.pid)?(?![\w./-])")
-_STOPS = re.compile(
-    r"\b(?:kill|killall|pkill|killproc)\s(?!\s*(?:-q\s+)?-(?:s\s*)?0\b)|\bxargs\s+kill\b"
-    r"|\b(?:systemctl|service|rc-service|invoke-rc\.d|supervisorctl|docker|init\.d/keepalived)\s.{0,80}?\b(?:stop|restart|kill)\b"
-)
-
 
 class ConfiguredCommand(NamedTuple):
     """The command of a check or hook. `subject` names it in messages, and `line` is 0 if unknown."""
@@ -37,6 +31,14 @@ class ConfiguredCommand(NamedTuple):
     command: str
     user: str
     line: int
+    is_check: bool = False
+
+
+class KeepalivedReliance(NamedTuple):
+    """A command that relies on keepalived, and the code of the message that says how."""
+
+    code: str
+    command: str
 
 
 def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[Problem, ...]:
@@ -48,6 +50,10 @@ def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[
         # These are only warnings, because the check can tell when its target appears.
         if check.kind is CheckKind.LINK and check.target not in list_interfaces(proc):
             findings.warning(check.location.line, "check-target-missing", name=check.name, target=check.target)
+        elif check.kind is CheckKind.SYSTEMD and keepalived_use.is_keepalived(check.target):
+            subject = format_message("subject-check", name=check.name)
+            command = f"systemd: {check.target}"
+            findings.error(check.location.line, "program-needs-keepalived", subject=subject, command=command)
         elif check.kind is CheckKind.SYSTEMD:
             unit = Resource(check.target, "systemd", check.target)
             if isinstance(find_agent(unit, AgentPaths(config_dir)), MissingAgent):
@@ -67,12 +73,6 @@ def find_unknown_users(config: ClusterConfig) -> tuple[Problem, ...]:
     return findings.finish()
 
 
-def find_keepalived_stop(script: str) -> str:
-    """Return the first command in a shell script that stops, restarts or kills keepalived, or "" if there is none."""
-    commands = re.split(r"[;\n]|&&|\|\|", _COMMENT_OR_MESSAGE.sub("", script))
-    return next((text.strip() for text in commands if _KEEPALIVED.search(text) and _STOPS.search(text)), "")
-
-
 def _list_checks(config: ClusterConfig) -> list[CheckDef]:
     """Return each check once, however many groups and resources use it."""
     return list(dict.fromkeys(check for group in config.groups for check in group.all_checks))
@@ -82,7 +82,7 @@ def _iter_commands(config: ClusterConfig) -> Iterator[ConfiguredCommand]:
     for check in _list_checks(config):
         if check.kind is CheckKind.RUN:
             subject = format_message("subject-check", name=check.name)
-            yield ConfiguredCommand(subject, check.target, check.user, check.location.line)
+            yield ConfiguredCommand(subject, check.target, check.user, check.location.line, is_check=True)
     for group in config.groups:
         for hook in group.hooks:
             subject = format_message("subject-hook", event=hook.event, group=group.display_name)
@@ -90,8 +90,10 @@ def _iter_commands(config: ClusterConfig) -> Iterator[ConfiguredCommand]:
 
 
 def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None:
-    """Add to `findings` if the command's program is missing or unsafe, or if it stops keepalived."""
+    """Add to `findings` if the command's program is missing or unsafe, or if it relies on keepalived."""
     argv = shlex.split(command.command)
+    if reliance := find_keepalived_reliance(argv, is_check=command.is_check):
+        findings.error(command.line, reliance.code, subject=command.subject, command=reliance.command)
     codes = {path: check_executable(path) for path in _list_candidates(argv[0])}
     program = next((path for path, code in codes.items() if code is None), None)
     if program is None:
@@ -101,16 +103,27 @@ def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None
     code, interpreter = check_interpreter(program)
     if code:
         findings.error(command.line, code, path=program, interpreter=interpreter)
-    texts = [" ".join(argv)]
     for path in _list_program_files(program, argv):
         if not os.path.isfile(path):
             findings.error(command.line, "program-missing", subject=command.subject, path=path)
-            continue
-        texts.append(_read_script(path))
     if command.user in ("", "root") and (writable := find_writable_path(argv)):
         findings.warning(command.line, "program-writable", subject=command.subject, path=writable)
-    if stop := find_keepalived_stop("\n".join(texts)):
-        findings.error(command.line, "program-stops-keepalived", subject=command.subject, command=stop)
+
+
+def find_keepalived_reliance(argv: Sequence[str], *, is_check: bool) -> KeepalivedReliance | None:
+    """Return how a command, or its script if this host has that, relies on keepalived; None if it does not."""
+    program = _find_program(argv[0])
+    scripts = map(_read_script, _list_program_files(program, argv)) if program else ()
+    command = " ".join(argv)
+    text = "\n".join((command, *scripts))
+    if stop := keepalived_use.find_keepalived_stop(text):
+        return KeepalivedReliance("program-stops-keepalived", stop)
+    if need := keepalived_use.find_keepalived_need(text):
+        return KeepalivedReliance("program-needs-keepalived", need)
+    # A hook is different: its arguments include the name of the VRRP instance.
+    if is_check and keepalived_use.is_given_keepalived(argv[1:]):
+        return KeepalivedReliance("program-needs-keepalived", command)
+    return None
 
 
 def find_writable_path(argv: Sequence[str]) -> Path | None:
@@ -118,11 +131,15 @@ def find_writable_path(argv: Sequence[str]) -> Path | None:
 
     The result is None if there is no such path, or if the program does not exist on this host.
     """
-    program = next((path for path in _list_candidates(argv[0]) if check_executable(path) is None), None)
+    program = _find_program(argv[0])
     if program is None:
         return None
     files = filter(os.path.isfile, _list_program_files(program, argv))
     return next(filter(None, map(find_replaceable, files)), None)
+
+
+def _find_program(name: str) -> Path | None:
+    return next((path for path in _list_candidates(name) if check_executable(path) is None), None)
 
 
 def _list_candidates(name: str) -> list[Path]:
@@ -139,6 +156,8 @@ def _list_program_files(program: Path, argv: Sequence[str]) -> list[Path]:
 def _read_script(path: Path) -> str:
     """Return the beginning of a text file, or "" if it is binary or unreadable."""
     try:
+        if not path.is_file():  # opening a FIFO would block
+            return ""
         with path.open("rb") as file:
             data = file.read(MAX_SCRIPT_BYTES)
     except OSError:

@@ -134,24 +134,26 @@ def _get_twin_priority(priority: int, twin: Twin) -> int:
 def _inspect_commands(plan: ClusterPlan, report: ImportReport) -> None:
     """Inspect the programs of checks and hooks as `hbctl config check` will.
 
-    This machine need not be a node, so the only error is a script that relies on stopping keepalived.
+    This machine need not be a node, so the only error is a script that relies on keepalived.
     """
-    commands: list[tuple[str, str, str, SourceLocation, bool]] = []
+    commands: list[tuple[ConfiguredCommand, SourceLocation, bool]] = []
     for group in plan.groups:
         for planned in (planned for planned in group.checks if planned.check.kind is CheckKind.RUN):
             subject = format_message("subject-check", name=planned.check.name)
-            commands.append((subject, planned.check.target, planned.check.user, planned.location, planned.runs))
+            command = ConfiguredCommand(subject, planned.check.target, planned.check.user, 0, is_check=True)
+            commands.append((command, planned.location, planned.runs))
         for hook, location in group.hooks:
-            commands.append((format_message("import-subject-notify"), hook.command, hook.user, location, True))
-    for subject, command, user, location, runs in commands:
-        if redact_secrets(command) != command:
+            command = ConfiguredCommand(format_message("import-subject-notify"), hook.command, hook.user, 0)
+            commands.append((command, location, True))
+    for command, location, runs in commands:
+        if redact_secrets(command.command) != command.command:
             report.warning(location, "import-secret")
         findings = ProblemReport(location.file)
         if runs:
-            inspect_command(ConfiguredCommand(subject, command, user, location.line), findings)
+            inspect_command(command, findings)
         for problem in findings.finish():
             args = dict(problem.args)
-            if problem.code == "program-stops-keepalived":
+            if problem.code in ("program-stops-keepalived", "program-needs-keepalived"):
                 report.error(location, problem.code, **args)
             else:
                 report.warning(

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.check.commands import find_keepalived_reliance
 from hbcore.admin.keepalived.scripts import ScriptReader
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
 from hbcore.config.lvs.model import ForwardingMethod, format_endpoint
@@ -132,6 +133,8 @@ def _read_service(
         sorry_server = _format_server(*_parse_target(sorry, sorry.args, report))
         options.append((f"fallback{suffix}", f"{sorry_server} {FORWARDING_METHODS[sorry_method]}"))
     options += _read_scheduling(block, report, is_mark=not ip, is_all_ports=not number)
+    if first.timers.quiescent and "persistent" in dict(options):
+        report.warning(first.location, "import-inhibit-persistent")
     options += first.check
     if first.check != (("checktype", "on"),):
         options += [
@@ -256,6 +259,8 @@ def _read_check_command(block: Directive, ip: str, port: int, scripts: ScriptRea
         report.error(block.location, "import-missing", keyword="misc_path")
         return ""
     script = scripts.read_check(block, path)
+    if script.argv and (reliance := find_keepalived_reliance(script.argv, is_check=True)):
+        report.error(path.location, reliance.code, subject=block.keyword, command=reliance.command)
     address = re.compile(rf"(?<![\w.]){re.escape(ip)}(?![\w.])")
     words = [
         "$4" if word == str(port) else "${3}".join(part and shlex.quote(part) for part in address.split(word)) or "''"

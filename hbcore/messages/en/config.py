@@ -588,6 +588,8 @@ HEALTH_CHECKS = {
     "{path}: move the program, make that path writable only by root, or set `user`",
     "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
     "remove that command, and let a check exit with a nonzero status instead",
+    "program-needs-keepalived": "{subject} needs keepalived (`{command}`), which does not run beside hbcored: remove "
+    "that command, or test the service itself",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",
     "check-list-bad": "a group's `checks` takes a list of names: define each check in the top-level `checks` section",
     "check-undefined": "check {name} is not defined: add it to the top-level `checks` section",
@@ -785,7 +787,7 @@ LDIRECTORD = {
     "lvs-ignored-load": "load has no effect: ldirectord ignores it too",
     "lvs-ignored-logfile": "logfile has no effect: health checks are logged in hbcored's log",
     "lvs-ignored-callback": "callback has no effect: use `hbctl config copy` to copy the file to the other nodes",
-    "lvs-ignored-readd": "readdquiescent has no effect: with quiescent=yes, a failed server always stays in the table",
+    "lvs-ignored-readd": "readdquiescent has no effect: a failed server is never removed and added again",
     "lvs-ignored-monitorfile": "monitorfile has no effect: `hbctl lb status` shows each server's last check result",
     "lvs-ignored-mail": "ldirectord's email options have no effect: configure `alerts` in hbcore.yaml, or see `hbctl "
     "events`",

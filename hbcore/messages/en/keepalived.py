@@ -197,6 +197,8 @@ PROBLEMS = {
     "import-checker-differs": "this real server is checked differently from the one on line {other}, but a virtual "
     "service has one check for all: make them the same",
     "import-checker-timers": "the check timers of the real server on line {other} are used for this one too",
+    "import-inhibit-persistent": "with persistence, a failed real server is removed despite `inhibit_on_failure`, so "
+    "that its clients move to another one. Its open connections end",
     "import-several-checkers": "a real server can have only one check: remove the others, or combine them in a "
     "MISC_CHECK",
     "import-several-urls": "only the first url is checked",

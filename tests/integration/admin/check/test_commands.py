@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check import commands
+from hbcore.admin.check import commands, keepalived_use
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.model.config import Severity
 from tests.support.config.invalid_configs import BASE, write_config
@@ -38,6 +38,13 @@ USES = {
         ("run: SCRIPT", STOPS, 0o755, [("program-stops-keepalived", Severity.ERROR)]),
         ("run: sh SCRIPT", STOPS, 0o644, [("program-stops-keepalived", Severity.ERROR)]),
         ("run: sh -c 'pkill keepalived'", GOOD, 0o755, [("program-stops-keepalived", Severity.ERROR)]),
+        ("run: SCRIPT", GOOD.replace("nginx", "keepalived"), 0o755, [("program-needs-keepalived", Severity.ERROR)]),
+        (
+            "run: sh -c 'kill -0 $(cat /run/keepalived.pid)'",
+            GOOD,
+            0o755,
+            [("program-needs-keepalived", Severity.ERROR)],
+        ),
     ],
 )
 def test_program_is_inspected(
@@ -107,7 +114,7 @@ def test_missing_program_does_not_keep_a_node_from_joining(use: str, tmp_path: P
     ],
 )
 def test_command_that_stops_keepalived_is_found(line: str) -> None:
-    assert "keepalived" in commands.find_keepalived_stop(f"#!/bin/sh\n{line}\n")
+    assert "keepalived" in keepalived_use.find_keepalived_stop(f"#!/bin/sh\n{line}\n")
 
 
 @pytest.mark.parametrize(
@@ -121,4 +128,71 @@ def test_command_that_stops_keepalived_is_found(line: str) -> None:
     ],
 )
 def test_other_mention_of_keepalived_is_accepted(line: str) -> None:
-    assert commands.find_keepalived_stop(f"#!/bin/sh\n{line}\n") == ""
+    assert keepalived_use.find_keepalived_stop(f"#!/bin/sh\n{line}\n") == ""
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "/usr/bin/killall -0 keepalived",
+        "pidof /usr/sbin/keepalived >/dev/null",
+        "pgrep -x \\\n 'keepalived'",
+        "n=`ps -C keepalived --no-header | wc -l`",
+        "ps aux | grep '[k]eepalived' | grep -v grep",
+        "if systemctl is-active --quiet keepalived.service; then exit 0; fi",
+        "service keepalived status",
+        "/etc/init.d/keepalived status",
+        "systemctl start keepalived",
+        "/usr/sbin/keepalived -D",
+        "killall -HUP keepalived",
+        "test -e /var/run/keepalived.pid",
+        "kill -0 $(cat /run/keepalived/vrrp.pid)",
+        "grep -q MASTER /tmp/keepalived.data",
+        "busctl tree org.keepalived.Vrrp1",
+        'NAME="keepalived"\npgrep "${NAME}"',
+        "for name in nginx keepalived; do pidof $name || exit 1; done",
+    ],
+)
+def test_command_that_needs_keepalived_is_found(line: str) -> None:
+    script = f"#!/bin/sh\n{line}\n"
+    assert keepalived_use.find_keepalived_need(script) and not keepalived_use.find_keepalived_stop(script)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "pidof nginx  # formerly: pidof keepalived",
+        "logger -t keepalived 'nginx is down' && systemctl restart nginx",
+        "systemctl is-active nginx 2>&1 | logger -t keepalived",
+        "systemctl reload nginx >>/var/log/keepalived 2>>/var/log/keepalived.log",
+        "cd /etc/keepalived && pgrep -f /etc/keepalived/worker",
+        "LOG=/var/log/keepalived\nsystemctl restart nginx >>$LOG",
+        "ps aux | grep haproxy | grep -v keepalived",
+        "docker exec db mysqladmin -u keepalived ping",
+        "sudo -u keepalived_script pidof nginx",
+        "mail -s 'keepalived: the service has moved' root",
+        "systemctl status nginx | mail -s 'keepalived is MASTER' root",
+        "grep -q MASTER /run/keepalived.state",
+        "pidof keepalived_exporter",
+    ],
+)
+def test_command_that_works_without_keepalived_is_accepted(line: str) -> None:
+    script = f"#!/bin/sh\n{line}\n"
+    assert keepalived_use.find_keepalived_need(script) == keepalived_use.find_keepalived_stop(script) == ""
+
+
+@pytest.mark.parametrize(
+    ("use", "definition", "is_refused"),
+    [
+        ("check", "systemd: keepalived", True),
+        ("resource", "systemd: keepalived.service", True),
+        ("check", "run: /bin/true nginx keepalived", True),
+        ("check", "run: /bin/true -U keepalived", False),
+        ("hook", "run: /bin/true INSTANCE keepalived MASTER", False),
+    ],
+)
+def test_check_that_names_keepalived_as_its_subject_is_refused(
+    use: str, definition: str, is_refused: bool, tmp_path: Path
+) -> None:
+    problems = commands.find_problems(parse_valid("", USES[use].format(definition)), tmp_path, Path("/proc"))
+    assert [problem.code for problem in problems] == ["program-needs-keepalived"] * is_refused

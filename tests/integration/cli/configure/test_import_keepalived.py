@@ -333,6 +333,22 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
     assert outcome.code == 0 and "import-script-absent" in outcome.codes
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        script(command="/not/on/this/machine/killall -0 keepalived") + instance("track_script { ok }"),
+        script(command="/not/on/this/machine/check.sh keepalived") + instance("track_script { ok }"),
+        "vrrp_track_process self {\nprocess keepalived\n}\n" + instance("track_process { self }"),
+        instance('notify_fault "/bin/systemctl start keepalived"'),
+        instance() + virtual_server('MISC_CHECK {\nmisc_path "/bin/pidof keepalived"\n}'),
+    ],
+    ids=["script", "argument", "process", "notify", "real-server"],
+)
+def test_command_that_needs_keepalived_is_an_error(run: Importer, text: str) -> None:
+    """Such a check would fail on all nodes at the switchover, and leave the address on none."""
+    assert [code for code, _ in run(text).errors] == ["program-needs-keepalived"]
+
+
 # -- Privileges of scripts ---------------------------------------------------------------------------------------------
 
 SCRIPT_USES = {
@@ -529,6 +545,11 @@ def test_http_checker_and_its_inherited_timers_are_translated(run: Importer) -> 
     assert (service.checkinterval, service.timeout, service.failurecount, service.quiescent) == (4, 2, 4, True)
     assert service.fallback is not None and (service.fallback.endpoint.port, service.fallback.forward) == (81, "masq")
     assert outcome.group.is_director and service.scheduler == "wlc"
+
+
+def test_inhibit_on_failure_is_reported_for_a_persistent_service(run: Importer) -> None:
+    settings = "protocol TCP\ninhibit_on_failure\npersistence_timeout 50"
+    assert "import-inhibit-persistent" in run(instance() + virtual_server("TCP_CHECK {\n}", settings=settings)).codes
 
 
 def test_virtual_server_group_gives_a_service_for_each_address(run: Importer) -> None:
