@@ -39,8 +39,8 @@ IMPURE |= {
 }
 IMPURE |= {"tempfile", "threading", "time", "uuid"}
 
-# The only module that may load paramiko, imported when it is used.
-SSH = "hbcore.api.client.ssh_paramiko"
+# The only modules that may load paramiko, imported when they are used.
+SSH_MODULES = ("hbcore.api.client.ssh_paramiko", "hbcore.api.client.ssh_handover")
 # Generates the tunnel's certificates, in a separate process.
 CERTIFICATE_MODULES = ("hbcore.tunnel.certificates",)
 # The screens that use the provisioning facade. They are imported when a flow is opened.
@@ -142,7 +142,7 @@ def test_low_level_packages_load_only_the_model(room: str) -> None:
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:
-    trace = probe("hbcore", SSH, *CERTIFICATE_MODULES)
+    trace = probe("hbcore", *SSH_MODULES, *CERTIFICATE_MODULES)
     assert {name.split(".")[1] for name in trace.imported if "." in name} >= {"api", "config", "engine", "messages"}
     assert trace.roots() & {"textual", "rich", "hbtui", "screens", "paramiko", "cryptography"} == set()
 

@@ -18,6 +18,7 @@ from hbcore.file_text import decode_text, replace_invalid
 from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.messages import format_message
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Problem, Resource
+from hbcore.redact import redact_secrets
 from hbcore.trusted_paths import find_replaceable
 
 MAX_SCRIPT_BYTES = 256 << 10  # how much of a script is searched
@@ -53,7 +54,7 @@ def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[
         elif check.kind is CheckKind.SYSTEMD and keepalived_use.is_keepalived(check.target):
             subject = format_message("subject-check", name=check.name)
             command = f"systemd: {check.target}"
-            findings.error(check.location.line, "program-needs-keepalived", subject=subject, command=command)
+            findings.refuse(check.location.line, "program-needs-keepalived", subject=subject, command=command)
         elif check.kind is CheckKind.SYSTEMD:
             unit = Resource(check.target, "systemd", check.target)
             if isinstance(find_agent(unit, AgentPaths(config_dir)), MissingAgent):
@@ -93,7 +94,7 @@ def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None
     """Add to `findings` if the command's program is missing or unsafe, or if it relies on keepalived."""
     argv = shlex.split(command.command)
     if reliance := find_keepalived_reliance(argv, is_check=command.is_check):
-        findings.error(command.line, reliance.code, subject=command.subject, command=reliance.command)
+        findings.refuse(command.line, reliance.code, subject=command.subject, command=reliance.command)
     codes = {path: check_executable(path) for path in _list_candidates(argv[0])}
     program = next((path for path, code in codes.items() if code is None), None)
     if program is None:
@@ -117,12 +118,12 @@ def find_keepalived_reliance(argv: Sequence[str], *, is_check: bool) -> Keepaliv
     command = " ".join(argv)
     text = "\n".join((command, *scripts))
     if stop := keepalived_use.find_keepalived_stop(text):
-        return KeepalivedReliance("program-stops-keepalived", stop)
+        return KeepalivedReliance("program-stops-keepalived", redact_secrets(stop))
     if need := keepalived_use.find_keepalived_need(text):
-        return KeepalivedReliance("program-needs-keepalived", need)
+        return KeepalivedReliance("program-needs-keepalived", redact_secrets(need))
     # A hook is different: its arguments include the name of the VRRP instance.
     if is_check and keepalived_use.is_given_keepalived(argv[1:]):
-        return KeepalivedReliance("program-needs-keepalived", command)
+        return KeepalivedReliance("program-needs-keepalived", redact_secrets(command))
     return None
 
 

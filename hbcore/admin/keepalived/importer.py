@@ -21,6 +21,7 @@ from hbcore.admin.keepalived.vrrp import VrrpReader
 from hbcore.admin.new_config import create_files
 from hbcore.config.load import load_config
 from hbcore.config.lvs import load as lvs_load
+from hbcore.config.refusals import enforce_refusals
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.model.config import CheckKind, Problem, Severity, SourceLocation
@@ -153,7 +154,7 @@ def _inspect_commands(plan: ClusterPlan, report: ImportReport) -> None:
             inspect_command(command, findings)
         for problem in findings.finish():
             args = dict(problem.args)
-            if problem.code in ("program-stops-keepalived", "program-needs-keepalived"):
+            if problem.is_refusal:
                 report.error(location, problem.code, **args)
             else:
                 report.warning(
@@ -169,7 +170,7 @@ def _validate(files: Mapping[str, RenderedFile], fallback: SourceLocation, repor
             problems = list(load_config(directory).problems)
             for name in (name for name in files if name.startswith("ldirectord")):
                 problems += lvs_load.load(directory, name)[1]
-    for problem in (problem for problem in problems if problem.severity is not Severity.NOTE):
+    for problem in (problem for problem in enforce_refusals(problems) if problem.severity is not Severity.NOTE):
         name = problem.location.file
         line = problem.location.line
         origin = files[name].origins.get(line, fallback) if name in files else fallback

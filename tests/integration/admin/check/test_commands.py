@@ -8,6 +8,7 @@ import pytest
 
 from hbcore.admin.check import commands, keepalived_use
 from hbcore.admin.check.preflight import run_preflight
+from hbcore.config.refusals import enforce_refusals
 from hbcore.model.config import Severity
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.config.profiles import parse_valid
@@ -55,7 +56,7 @@ def test_program_is_inspected(
     path.chmod(mode)
     config = parse_valid("", USES[use].format(definition.replace("SCRIPT", str(path))))
     problems = (*commands.find_problems(config, tmp_path, Path("/proc")), *commands.find_unknown_users(config))
-    assert [(problem.code, problem.severity) for problem in problems] == expected
+    assert [(problem.code, problem.severity) for problem in enforce_refusals(problems)] == expected
 
 
 @pytest.mark.parametrize("command", ["{}/shared/bin/script", "sh {}/shared/bin/script", "{}/link"])
@@ -196,3 +197,14 @@ def test_check_that_names_keepalived_as_its_subject_is_refused(
 ) -> None:
     problems = commands.find_problems(parse_valid("", USES[use].format(definition)), tmp_path, Path("/proc"))
     assert [problem.code for problem in problems] == ["program-needs-keepalived"] * is_refused
+
+
+def test_committed_check_that_needs_keepalived_does_not_keep_a_node_from_starting(tmp_path: Path) -> None:
+    yaml = "schema: 1\n" + USES["check"].format("run: sh -c 'pidof keepalived'")
+    files = {**BASE, "haresources": "node1 10.0.0.1/24/lo\n", "hbcore.yaml": yaml}
+    files["ha.cf"] = "bcast lo\nnode node1 node2\n"
+    directory = write_config(tmp_path / "ha.d", files)
+    assert run_preflight(directory, "node1").config is None
+    result = run_preflight(directory, "node1", committed=True)
+    assert result.config is not None, result.problems
+    assert [problem.code for problem in result.problems if problem.is_refusal] == ["program-needs-keepalived"]
