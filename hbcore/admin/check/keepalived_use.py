@@ -19,11 +19,12 @@ _COMMENT_OR_MESSAGE = re.compile(
 _SEPARATOR = re.compile(r"[;\n]|&&|\|\|")
 # `ps | grep [k]eepalived` keeps grep from finding itself.
 _BRACKETED_LETTER = re.compile(r"\[(\w)\]")
+_QUOTING = re.compile(r"""["',]""")  # also of a list of arguments in Python or Perl
 _NAME = r"keepalived(?:\.service|\.pid)?(?![\w./-])"
 _KEEPALIVED = re.compile(
     rf"(?:(?<![\w/.-])|(?<=bin/)|(?<=init\.d/)|(?<=rc\.d/)){_NAME}|(?<![\w-])keepalived\.pid\b|/keepalived/\w+\.pid\b"
 )
-_EXCLUDED = re.compile(r"""(?:\bgrep\s+-[A-Za-z]*v[A-Za-z]*|\s-[uU]|\s--user)[\s=]+["']?keepalived\b""")
+_EXCLUDED = re.compile(r"""(?:\bgrep\s+-[A-Za-z]*v[A-Za-z]*|\s-[uU]|\s--user)[\s=]+keepalived\b""")
 _VARIABLE = re.compile(
     r"""\b(\w+)=["']?([\w/.-]*keepalived[\w/.-]*)|\bfor\s+(\w+)\s+in\s[^;\n]{0,200}?\b(keepalived)\b"""
 )
@@ -33,10 +34,14 @@ _STOPS = re.compile(
     r"\b(?:kill|killall|pkill|killproc)\s(?!\s*(?:-q\s+)?-(?:s\s*)?(?:0|(?:SIG)?(?:HUP|USR[12]))\b)|\bxargs\s+kill\b"
     r"|\b(?:systemctl|service|rc-service|invoke-rc\.d|supervisorctl|docker|init\.d/keepalived)\s.{0,80}?\b(?:stop|restart|kill)\b"
 )
-_INSPECTS_OR_STARTS = re.compile(
+# These programs count if keepalived is named after them. `service` is too common a word in messages for that.
+_PROCESS_TOOL = re.compile(
     r"(?<![\w.-])(?:kill|killall|pkill|pgrep|pidof|pidofproc|checkproc|check_procs|ps|pstree|lsof|start-stop-daemon"
-    r"|systemctl|service|rc-service|invoke-rc\.d|supervisorctl|monit|docker|podman)\s"
-    r"|(?:bin|init\.d|rc\.d)/keepalived\b|^\s*(?:sudo\s+)?keepalived(?:\s|$)"
+    r"|systemctl|supervisorctl|monit|docker|podman)\s"
+)
+_RUNS_KEEPALIVED = re.compile(
+    r"\b(?:service|invoke-rc\.d)\s+keepalived(?:\.service)?\s+(?:status|start|reload|force-reload)\b"
+    r"|(?:bin|init\.d|rc\.d)/keepalived(?![\w./-])|^\s*(?:sudo\s+)?keepalived(?:\s+-|\s*$)"
 )
 # Its PID files, the files that it writes on a signal, and its D-Bus and SNMP interfaces (keepalived(8)).
 _RUNTIME_STATE = re.compile(
@@ -54,7 +59,9 @@ def find_keepalived_stop(script: str) -> str:
 def find_keepalived_need(script: str) -> str:
     """Return the first command in a shell script that looks for keepalived, queries it or starts it, or ""."""
     for text, plain in _split_commands(script):
-        if _RUNTIME_STATE.search(plain) or (_KEEPALIVED.search(plain) and _INSPECTS_OR_STARTS.search(plain)):
+        tool = _PROCESS_TOOL.search(plain)
+        is_named = tool is not None and _KEEPALIVED.search(plain, tool.end()) is not None
+        if is_named or _RUNS_KEEPALIVED.search(plain) or _RUNTIME_STATE.search(plain):
             return text
     return ""
 
@@ -82,7 +89,7 @@ def _split_commands(script: str) -> Iterator[tuple[str, str]]:
     variables = {match[1] or match[3]: match[2] or match[4] for match in _VARIABLE.finditer(code)}
     expansions = [(re.compile(rf"\$\{{?{name}\b\}}?"), value) for name, value in variables.items()][:_MAX_VARIABLES]
     for text in _SEPARATOR.split(code):
-        plain = _BRACKETED_LETTER.sub(r"\1", text)
+        plain = _QUOTING.sub(" ", _BRACKETED_LETTER.sub(r"\1", text))
         for reference, value in expansions:
             plain = reference.sub(value, plain)
         yield text.strip(), _EXCLUDED.sub(" ", plain)

@@ -287,6 +287,8 @@ def _read_url(block: Directive, virtualhost: str, report: ImportReport) -> Itera
         yield "receive", pattern
     if virtualhost := report.read_word(url, "virtualhost", default=virtualhost):
         yield "virtualhost", virtualhost
+    if not url.take("status_code"):  # keepalived then accepts only 200 to 299, and so no redirect
+        report.note(url.location, "import-status-code")
     for status in url.take("status_code"):
         if all(re.fullmatch(r"[1-3]\d\d(-[1-3]\d\d)?", word) for word in status.args):
             report.note(status.location, "import-status-code")

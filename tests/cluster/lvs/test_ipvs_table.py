@@ -58,7 +58,7 @@ def ipvs_table(machine: UmlCluster) -> dict[str, dict[str, int]]:
     for line in machine.run("one", "cat /proc/net/ip_vs").splitlines():
         if service := re.match(r"TCP +(\S+)", line):
             servers = services[service[1]] = {}
-        elif server := re.match(r" +-> (\S+:\S+) +Route +(\d+)", line):
+        elif server := re.match(r" +-> (\S+:\S+) +(?:Route|Masq) +(\d+)", line):
             servers[server[1]] = int(server[2])
     return services
 

@@ -150,6 +150,7 @@ def test_other_mention_of_keepalived_is_accepted(line: str) -> None:
         "kill -0 $(cat /run/keepalived/vrrp.pid)",
         "grep -q MASTER /tmp/keepalived.data",
         "busctl tree org.keepalived.Vrrp1",
+        'subprocess.call(["systemctl", "is-active", "keepalived"])',
         'NAME="keepalived"\npgrep "${NAME}"',
         "for name in nginx keepalived; do pidof $name || exit 1; done",
     ],
@@ -175,6 +176,9 @@ def test_command_that_needs_keepalived_is_found(line: str) -> None:
         "systemctl status nginx | mail -s 'keepalived is MASTER' root",
         "grep -q MASTER /run/keepalived.state",
         "pidof keepalived_exporter",
+        'SUBJECT="keepalived: the service has moved, see ps for details"',
+        "curl -d 'text=service keepalived is now MASTER' $URL",
+        "cat <<END\nkeepalived has changed its state\nEND",
     ],
 )
 def test_command_that_works_without_keepalived_is_accepted(line: str) -> None:
@@ -205,6 +209,7 @@ def test_committed_check_that_needs_keepalived_does_not_keep_a_node_from_startin
     files["ha.cf"] = "bcast lo\nnode node1 node2\n"
     directory = write_config(tmp_path / "ha.d", files)
     assert run_preflight(directory, "node1").config is None
-    result = run_preflight(directory, "node1", committed=True)
+    committed = {name: files[name].encode() for name in ("haresources", "hbcore.yaml")}
+    result = run_preflight(directory, "node1", committed=committed)
     assert result.config is not None, result.problems
     assert [problem.code for problem in result.problems if problem.is_refusal] == ["program-needs-keepalived"]

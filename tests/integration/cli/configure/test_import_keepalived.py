@@ -545,6 +545,7 @@ def test_http_checker_and_its_inherited_timers_are_translated(run: Importer) -> 
     assert (service.checkinterval, service.timeout, service.failurecount, service.quiescent) == (4, 2, 4, True)
     assert service.fallback is not None and (service.fallback.endpoint.port, service.fallback.forward) == (81, "masq")
     assert outcome.group.is_director and service.scheduler == "wlc"
+    assert "import-status-code" in outcome.codes, "a redirect now passes, unlike with keepalived's default status codes"
 
 
 def test_inhibit_on_failure_is_reported_for_a_persistent_service(run: Importer) -> None:
