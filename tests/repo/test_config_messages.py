@@ -77,6 +77,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "weight-filesystem": {"source"},
     "weight-storage": {"source"},
     "weight-tagged": {"source"},
+    "program-stops-keepalived": {"subject", "command"},
     "subject-check": {"name"},
     "subject-hook": {"event", "group"},
     "group-no-node": {"value"},

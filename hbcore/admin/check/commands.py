@@ -53,8 +53,8 @@ def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[
             findings.warning(check.location.line, "check-target-missing", name=check.name, target=check.target)
         elif check.kind is CheckKind.SYSTEMD and keepalived_use.is_keepalived(check.target):
             subject = format_message("subject-check", name=check.name)
-            command = f"systemd: {check.target}"
-            findings.refuse(check.location.line, "program-needs-keepalived", subject=subject, command=command)
+            setting = f"systemd: {check.target}"
+            findings.refuse(check.location.line, "program-needs-keepalived", subject=subject, command=setting)
         elif check.kind is CheckKind.SYSTEMD:
             unit = Resource(check.target, "systemd", check.target)
             if isinstance(find_agent(unit, AgentPaths(config_dir)), MissingAgent):
