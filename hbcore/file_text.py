@@ -19,7 +19,9 @@ def decode_text(data: bytes | None) -> str:
 
 
 def encode_text(text: str, original: bytes | None = None) -> bytes:
-    """Return the bytes of `text`, with a byte order mark if the `original` file, of which it is an edit, has one."""
+    """Return the bytes of `text`. An edit of the file `original` keeps its byte order mark and its CRLF line ends."""
+    if original and original.count(b"\r\n") == original.count(b"\n") > 0:
+        text = re.sub(r"\r?\n", "\r\n", text)
     has_mark = bool(text and original and original.startswith(codecs.BOM_UTF8))
     return text.encode("utf-8-sig" if has_mark else "utf-8", "surrogateescape")
 

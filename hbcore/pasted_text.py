@@ -27,7 +27,8 @@ ASCII_EQUIVALENTS = str.maketrans(
 # Cyrillic letters that look like Latin ones. Next to an ASCII letter or digit, they are treated as typos.
 HOMOGLYPHS = str.maketrans("асеорхуіјѕАВСЕНКМОРТХ", "aceopxyijsABCEHKMOPTX")
 # The last word of the name of a setting, an option or a field that holds text for people, or that a page must contain.
-FREE_TEXT_NAMES = ("reason", "by", "description", "desc", "comment", "subject", "message", "receive")
+FREE_TEXT_NAMES = ("reason", "by", "note", "description", "comment", "subject", "message", "receive", "pattern")
+_PATH = re.compile(r"(?:\w+=)?[/\uff0f]\S*")
 _QUOTED_OR_SPECIAL = re.compile(r"""("[^"]*"|'[^']*')|[^ -~\t\r\n]""")
 
 
@@ -57,19 +58,32 @@ def is_free_text(name: str) -> bool:
 
 
 def find_pasted(text: str) -> PastedCharacter | None:
-    """Return the first pasted character of a value, or None.
-
-    Text between straight quotes is free text if it has a letter outside ASCII, as a Chinese sentence does. Quotes
-    alone are not enough, because people also quote what they paste.
-    """
+    """Return the first pasted character of text from a file, or None. Between straight quotes, see `find_in_value`."""
     if (index := find_invalid(text)) >= 0:
         return match_pasted(text, index)
     for match in _QUOTED_OR_SPECIAL.finditer(text):
-        indexes = [index for index in range(*match.span()) if text[index] not in "\r\n"]
-        found = {index: pasted for index in indexes if (pasted := match_pasted(text, index))}
-        if found and not any(text[n].isalpha() and not text[n].isascii() and n not in found for n in indexes):
-            return found[min(found)]
+        if pasted := find_in_value(match[1][1:-1]) if match[1] else match_pasted(text, match.start()):
+            return pasted
     return None
+
+
+def find_in_value(value: str) -> PastedCharacter | None:
+    """Return the first pasted character of a value that is delimited, by quotes or as an argument or a field.
+
+    Delimiters alone do not make it legal, because people also quote what they paste. But a value with a letter outside
+    ASCII may be a sentence, unless it is a path, and a sentence keeps the punctuation of its script.
+    """
+    found = {n: pasted for n, char in enumerate(value) if char not in "\r\n" and (pasted := match_pasted(value, n))}
+    has_other_script = any(char.isalpha() and not char.isascii() and n not in found for n, char in enumerate(value))
+    if has_other_script and not _PATH.fullmatch(value):
+        found = {n: pasted for n, pasted in found.items() if not _may_be_in_sentence(value, n)}
+    return next(iter(found.values()), None)
+
+
+def _may_be_in_sentence(value: str, index: int) -> bool:
+    """False for an invisible character, and for a typographic quote that opens the whole value or a path."""
+    opens_value = value[index - 1 : index] in ("", "=") or value[index + 1 : index + 2] == "/"
+    return value[index].isprintable() and not (value[index] in TYPOGRAPHIC_QUOTES and opens_value)
 
 
 def match_pasted(text: str, index: int) -> PastedCharacter | None:

@@ -13,20 +13,22 @@ rewrites only that setting's line, so the other lines keep their comments and or
 
 from __future__ import annotations
 
-import difflib
 import errno
 import os
+import re
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec import Struct, field
 
+from hbcore.api.client.public import decode_text, encode_text, find_closest, find_in_value, find_invalid
 from hbcore.messages import format_message
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
 MAX_FILE_BYTES = 64 * 1024
 DIRECTIVES = ("theme", "glyphs", "key", "cluster")
+_LINE = re.compile(r"[^\r\n]*(?:\r\n?|\n)|[^\r\n]+")  # `str.splitlines` would also split some comments in GBK
 
 
 class TuiSettings(Struct):
@@ -57,27 +59,36 @@ def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
     If `action_ids` is given, remapping any other action is an error.
     """
     try:
-        lines = _read_lines(path)
+        data = _read_file(path)
     except OSError as failure:
         return TuiSettings(errors=[f"{path}: {failure.strerror}"])
     settings = TuiSettings()
-    for number, line in enumerate(lines, 1):
+    for number, line in enumerate(_LINE.findall(decode_text(data)), 1):
         tokens = _split_line(line)
-        if tokens and (error := _apply_directive(settings, tokens, action_ids)):
+        if tokens and (error := _check_characters(tokens) or _apply_directive(settings, tokens, action_ids)):
             settings.errors.append(f"{path}:{number}: {error}")
     return settings
 
 
-def _read_lines(path: Path) -> list[str]:
-    """Return no lines for an unreadable file. Raises OSError if it is too large, so that `save` does not cut it."""
+def _read_file(path: Path) -> bytes:
+    """Return nothing for an unreadable file. Raises OSError if it is too large, so that `save` does not cut it."""
     try:
         with path.open("rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
     except OSError:
-        return []
+        return b""
     if len(data) > MAX_FILE_BYTES:
         raise OSError(errno.EFBIG, format_message("file-too-large", limit=MAX_FILE_BYTES))
-    return data.decode("utf-8", "replace").splitlines()
+    return data
+
+
+def _check_characters(tokens: Sequence[str]) -> str:
+    """Return an error message if a line has a pasted character, or else ""."""
+    if find_invalid("".join(tokens)) >= 0:
+        return format_message("not-utf8")
+    words = [word for word in tokens if tokens[0] != "key" or len(word) > 1]  # any character may be a key
+    pasted = next(filter(None, map(find_in_value, words)), None)
+    return format_message("usage-pasted", **pasted.args) if pasted else ""
 
 
 def _split_line(line: str) -> list[str]:
@@ -101,18 +112,19 @@ def _apply_directive(settings: TuiSettings, tokens: list[str], action_ids: Seque
         case ["glyphs", *_]:
             return format_message("tui-settings-one-of", value="glyphs", known=", ".join(GLYPH_MODES))
         case ["key", name, *_] if action_ids is not None and name not in action_ids:
-            return format_message("tui-settings-unknown", value=name, closest=_find_closest_match(name, action_ids))
+            return _describe_unknown(name, action_ids)
         case [directive, *_] if directive in DIRECTIVES:
             return format_message("tui-settings-no-value", value=directive)
         case _:
-            return format_message(
-                "tui-settings-unknown", value=tokens[0], closest=_find_closest_match(tokens[0], DIRECTIVES)
-            )
+            return _describe_unknown(tokens[0], DIRECTIVES)
     return ""
 
 
-def _find_closest_match(name: str, candidates: Sequence[str]) -> str:
-    return next(iter(difflib.get_close_matches(name, candidates, 1, 0.0)))
+def _describe_unknown(name: str, candidates: Sequence[str]) -> str:
+    closest = find_closest(name, candidates)
+    return format_message(
+        "tui-settings-unknown-near" if closest else "tui-settings-unknown", value=name, closest=closest
+    )
 
 
 def save(path: Path, prefix: Sequence[str], values: Sequence[str]) -> None:
@@ -126,12 +138,14 @@ def save(path: Path, prefix: Sequence[str], values: Sequence[str]) -> None:
     Raises:
         OSError: The file is too large, or could not be written.
     """
-    lines = _read_lines(path)
+    original = _read_file(path)
+    lines = _LINE.findall(decode_text(original))
+    lines = [line if line.endswith(("\r", "\n")) else line + "\n" for line in lines]
     matches = [index for index, line in enumerate(lines) if _split_line(line)[: len(prefix)] == [*prefix]]
     insert_at = matches[0] if matches else len(lines)
     lines = [line for index, line in enumerate(lines) if index not in matches]
-    lines[insert_at:insert_at] = [shlex.join([*prefix, *values])] if values else []
+    lines[insert_at:insert_at] = [shlex.join([*prefix, *values]) + "\n"] if values else []
     path.parent.mkdir(parents=True, exist_ok=True)
     temp_path = path.with_suffix(".new")
-    temp_path.write_text("".join(f"{line}\n" for line in lines), "utf-8")
+    temp_path.write_bytes(encode_text("".join(lines), original))
     temp_path.replace(path)

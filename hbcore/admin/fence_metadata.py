@@ -15,6 +15,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.name_matching import suggest_name
 from hbcore.agents import metadata
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import FenceAgentInfo
@@ -22,13 +23,13 @@ from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.fence_devices import AGENT_NAME, CUTS_POWER, DEVICE_KEYS, needs_power_declaration
-from hbcore.config.syntax.lines import find_closest
 from hbcore.daemon.drivers.fencing import declares_fabric_fencing, fetch_metadata, run_fence_agent
 from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import STORAGE_FENCE_AGENTS, FenceDevice, Severity
 from hbcore.redact import MASK
+from hbcore.suggestions import find_closest
 
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests
 # How agents written with ClusterLabs' fencing library declare their description.
@@ -128,10 +129,8 @@ async def _consult_agent(device: FenceDevice, path: str) -> None:
     current = [parameter.name for parameter in parameters if not parameter.deprecated]
     given = dict(device.options) | {name: MASK for name, _ in device.secrets}
     if unknown := next((name for name in given if all(name != parameter.name for parameter in parameters)), None):
-        closest = find_closest(unknown, [parameter.name for parameter in parameters], 0.0)
-        raise ControlError(
-            "fence-param-unknown", agent=device.agent, name=unknown, closest=closest, known=", ".join(current)
-        )
+        hint = suggest_name(unknown, [parameter.name for parameter in parameters])
+        raise ControlError("fence-param-unknown", agent=device.agent, name=unknown, hint=hint, known=", ".join(current))
     for parameter in parameters:
         if _is_needed(device.agent, parameter) and not given.keys() & {parameter.name, parameter.obsoletes}:
             raise ControlError("fence-param-missing", agent=device.agent, name=parameter.name, text=parameter.summary)

@@ -138,12 +138,12 @@ def add_devices(editor: GroupFileEditor, offer: FencingOffer, context: AdminCont
         raise ControlError("fencing-offer-refused", reason=offer.obstacle)
     servers = editor.config.resource_nodes
     for node in servers:
-        editor.yaml = yaml_edit.set_data(editor.yaml, ("fencing", node), {"agent": AGENT})
+        editor.yaml = yaml_edit.set_data(editor.yaml, yaml_edit.find_fencing_path(editor.yaml, node), {"agent": AGENT})
     pair_watchdog.add_to_plan(editor, context)
     editor.notes.append(make_finding("note", "fencing-offer-added", disks=", ".join(offer.disks)))
     later = [node for node in servers if offer.user not in ("", node)]
     for node in later:
-        editor.yaml = yaml_edit.remove_key(editor.yaml, ("fencing", node))
+        editor.yaml = yaml_edit.remove_key(editor.yaml, yaml_edit.find_fencing_path(editor.yaml, node))
     return later
 
 

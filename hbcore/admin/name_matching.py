@@ -6,12 +6,13 @@ An abbreviation is accepted only if it matches exactly one name.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.coded_text import coded
+from hbcore.suggestions import find_closest
 
 MAX_LISTED_NAMES = 8
 
@@ -19,7 +20,7 @@ MAX_LISTED_NAMES = 8
 def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: bool = True) -> str:
     """Return the known name that the user's input refers to.
 
-    The input is tried as the exact name, as the name in any case, as its first DNS label, and finally as a prefix.
+    The input is tried as the exact name, and then in any case: as the name, its first DNS label, or a prefix.
 
     Args:
         kind: "node", "group" or "resource", for the error code.
@@ -34,9 +35,9 @@ def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: b
         return given
     if case_matches := [name for name in known if name.lower() == given.lower()]:
         return case_matches[0]
-    matches = [name for name in known if name.partition(".")[0] == given]
+    matches = [name for name in known if name.partition(".")[0].lower() == given.lower()]
     if not matches and allow_prefix and given:
-        matches = [name for name in known if name.startswith(given) and not _is_address(name)]
+        matches = [name for name in known if name.lower().startswith(given.lower()) and not _is_address(name)]
     if len(matches) == 1:
         return matches[0]
     if matches:
@@ -57,17 +58,21 @@ def resolve_full_name(kind: str, given: str, known: Sequence[str]) -> str:
 
 def make_unknown_error(kind: str, given: str, known: Sequence[str]) -> ControlError:
     """Return the error `unknown-KIND`, which suggests the closest known name, or lists them if none is close."""
-    import difflib
-
     labels = {name.partition(".")[0]: name for name in known}
-    close_matches = difflib.get_close_matches(given, [*known, *labels], 1, 0.4)
+    closest = find_closest(given, [*known, *labels])
     code, value = f"unknown-{kind}", given[:64]
-    if close_matches:
-        return ControlError(code, value=value, closest=labels.get(close_matches[0], close_matches[0]))
+    if closest:
+        return ControlError(code, value=value, closest=labels.get(closest, closest))
     names = ", ".join(known[:MAX_LISTED_NAMES]) + (
         f" (+{len(known) - MAX_LISTED_NAMES})" if len(known) > MAX_LISTED_NAMES else ""
     )
     return ControlError(code, coded(f"{code}-list" if known else f"{code}-none", value=value, names=names))
+
+
+def suggest_name(given: str, known: Iterable[str]) -> str:
+    """Return the clause that suggests a close name, for the `hint` of a message; "" if there is none."""
+    closest = find_closest(given, known)
+    return coded("hint-closest", closest=closest) if closest else ""
 
 
 def _is_address(name: str) -> bool:

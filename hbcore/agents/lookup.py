@@ -11,7 +11,6 @@ unit. Nothing is ever executed here.
 
 from __future__ import annotations
 
-import difflib
 import os
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
@@ -22,6 +21,7 @@ from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
 from hbcore.model.config import DRBD_AGENT, GroupDef, Resource
+from hbcore.suggestions import find_closest
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
@@ -338,9 +338,7 @@ def _suggest_script(kind: str, directories: list[Path]) -> str:
     for name in _list_service_names(kind)[1:]:
         if name in installed:
             return name
-    by_lowercase = {name.lower(): name for name in installed}
-    matches = difflib.get_close_matches(kind[:64].lower(), by_lowercase, 1, 0.6)
-    return by_lowercase[matches[0]] if matches else ""
+    return find_closest(kind, installed) or ""
 
 
 def _suggest_unit(kind: str, unit_dirs: tuple[Path, ...]) -> str:

@@ -6,13 +6,13 @@ codes are interpreted by `exit_status`.
 
 from __future__ import annotations
 
-import difflib
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hbcore.agents.search_path import check_executable, iter_executables
 from hbcore.model.config import WRAPPER_PARAMETERS
+from hbcore.suggestions import find_closest
 
 DEFAULT_ROOT = Path("/usr/lib/ocf")
 DEFAULT_PROVIDER = "heartbeat"  # the provider that heartbeat's wrapper scripts used
@@ -69,13 +69,8 @@ def suggest_agent(agent: str, root: Path = DEFAULT_ROOT) -> str:
     """Return the installed agent whose "PROVIDER:TYPE" is most similar to `agent`, or "" if none is close."""
     wanted = agent.lower()[:128]
     # The type must be close by itself, because a common provider alone would make any two agents similar.
-    by_lowercase = {
-        name.lower(): name
-        for name in iter_agents(root)
-        if difflib.get_close_matches(wanted.partition(":")[2], [name.lower().partition(":")[2]], 1, 0.6)
-    }
-    matches = difflib.get_close_matches(wanted, by_lowercase, 1, 0.6)
-    return by_lowercase[matches[0]] if matches else ""
+    similar = {name for name in iter_agents(root) if find_closest(wanted.partition(":")[2], [name.partition(":")[2]])}
+    return find_closest(wanted, similar) or ""
 
 
 def iter_agents(root: Path = DEFAULT_ROOT) -> Iterator[str]:

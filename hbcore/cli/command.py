@@ -204,6 +204,20 @@ class TranslatedHelp:
 class HbctlParameter(TranslatedHelp, click.Parameter):
     """An argument or option that is completed with the values that its metavar names, such as NODE or DIR."""
 
+    def type_cast_value(self, ctx: click.Context, value: Any) -> Any:
+        """Refuse pasted characters before the type sees them, since `int` would accept a full-width digit."""
+        for text in value if isinstance(value, list | tuple) else [value]:
+            if isinstance(text, str) and not text.isascii() and not self._names_local_file():
+                from hbcore.cli.usage import explain_pasted
+
+                if reason := explain_pasted(self.name or "", text):
+                    raise click.BadParameter(reason, ctx, self)
+        return super().type_cast_value(ctx, value)
+
+    def _names_local_file(self) -> bool:
+        """True if the value is opened rather than stored. An existing file may have any name."""
+        return isinstance(self.type, click.Path) or self.metavar in ("DIR", "FILE")
+
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
         from hbcore.cli.candidates import find_candidates
 

@@ -30,5 +30,6 @@ def require_consent(invocation: Invocation, hazard: Message, name: str, *aliases
 
 
 def ask_name(name: str, *aliases: str) -> bool:
-    """Ask the user to type `name`. An empty answer, as at the end of the input, never confirms."""
-    return ask(format_message("action-type-name", name=name)) in {name, *aliases} - {""}
+    """Ask the user to type `name`, in any case. An empty answer, as at the end of the input, never confirms."""
+    answer = ask(format_message("action-type-name", name=name)).lower()
+    return bool(answer) and answer in map(str.lower, (name, *aliases))

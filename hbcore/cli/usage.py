@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-import difflib
+import re
 from collections.abc import Sequence
 
 import click
 
 from hbcore.cli import tree
+from hbcore.file_text import find_invalid
 from hbcore.messages import format_message
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from hbcore.messages.i18n import _
+from hbcore.pasted_text import find_in_value, is_free_text
+from hbcore.redact import is_secret_name
+from hbcore.suggestions import find_closest
 
 MIN_SIMILARITY = 0.7
 MAX_SUGGESTIONS = 4
@@ -35,6 +39,7 @@ _SYNONYMS = {
     "migrate": ("move",),
     "failover": ("move", "takeover"),
     "switchover": ("move", "takeover"),
+    "offline": ("standby",),
     "unstandby": ("online",),
     "clear": ("unpin", "cleanup"),
     "failback": ("unpin",),
@@ -49,8 +54,13 @@ def explain_error(error: click.UsageError) -> str:
     if isinstance(error, click.exceptions.NoArgsIsHelpError):
         return format_message("usage-no-command", command=error.ctx.command_path)
     if not isinstance(error, tree.UnknownCommandError):
-        return " ".join(error.format_message().split())
+        message = " ".join(error.format_message().split())
+        # Word processors turn the `--` of an option into a dash, which Click reports as an extra argument.
+        dash = None if isinstance(error, click.BadParameter) else re.search(r"[\u2010-\u2015\u2212\uff0d]", message)
+        return f"{message}; {explain_pasted('', dash[0])}" if dash else message
     word = error.words[0]
+    if not word.isascii() and (reason := explain_pasted("", word)):
+        return reason
     if not error.parent and (equivalent := COMMAND_EQUIVALENTS.get(word)):
         remark = f" ({_(equivalent.remark)})" if equivalent.remark else ""
         return format_message(
@@ -60,6 +70,16 @@ def explain_error(error: click.UsageError) -> str:
         typed = f"{error.parent} {word}".lstrip()  # the word alone may be the suggestion, as in `node standby`
         return format_message("usage-nearest", value=typed, closest=format_message("usage-or").join(suggestions))
     return format_message("usage-invalid-choice", value=word, known=", ".join(tree.summarize_children(error.parent)))
+
+
+def explain_pasted(name: str, text: str) -> str:
+    """Return why the value of the parameter `name` is refused (`hbcore.pasted_text`), or "" if it is not."""
+    if find_invalid(text) >= 0:
+        return format_message("usage-not-utf8")
+    key = text.partition("=")[0] if "=" in text else ""  # of NAME=VALUE
+    if is_free_text(name) or is_free_text(key) or is_secret_name(key) or (pasted := find_in_value(text)) is None:
+        return ""
+    return format_message("usage-pasted", **pasted.args)
 
 
 def format_advice(error: click.UsageError, path: str) -> list[str]:
@@ -85,7 +105,7 @@ def suggest_commands(parent: str, words: Sequence[str]) -> list[str]:
         return [path for path in visible if path.rpartition(" ")[2] in last_words]
 
     def find_similar(names: Sequence[str]) -> list[str]:
-        return difflib.get_close_matches(word, names, 1, MIN_SIMILARITY)
+        return [match] if (match := find_closest(word, names, MIN_SIMILARITY)) else []
 
     return (
         [path for path in (*listing, *(f"{noun} {verb}" for verb in meanings)) if path in visible][:1]

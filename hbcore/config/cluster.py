@@ -28,7 +28,7 @@ from hbcore.config.parsers.params import apply_params
 from hbcore.config.source_address import check_source_addresses
 from hbcore.config.storage_fencing import complete_devices
 from hbcore.config.storage_order import check_mount_order
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
 from hbcore.model.config import (
@@ -50,6 +50,7 @@ from hbcore.model.config import (
 from hbcore.model.heartbeat import compute_group_id
 from hbcore.model.timing import STANDARD
 from hbcore.redact import mask_secrets
+from hbcore.suggestions import find_closest
 
 FILE_NAMES = ("ha.cf", "haresources", "hbcore.yaml")
 
@@ -314,9 +315,15 @@ def _apply_policies(
     for entry in options.policies:
         resource = resources.get(entry.resource)
         if resource is None:
-            suggestion = find_closest(entry.resource, resources, 0.0) or ", ".join(resources)
+            suggestion = find_closest(entry.resource, resources) or ""
+            code = "policy-unknown-resource-near" if suggestion else "policy-unknown-resource"
             report.error(
-                entry.line, "policy-unknown-resource", resource=entry.resource, group=group.name, closest=suggestion
+                entry.line,
+                code,
+                resource=entry.resource,
+                group=group.name,
+                closest=suggestion,
+                known=", ".join(resources),
             )
         elif resource.address is not None:
             report.error(entry.line, "policy-on-vip", resource=entry.resource)
@@ -527,7 +534,7 @@ def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str
     names = [g.name for g in parsed.groups]
     for options in parsed.yaml.groups:
         if options.group not in names and not parsed.haresources_failed:
-            suggestion = find_closest(options.group, names, 0.0)
+            suggestion = find_closest(options.group, names)
             report.error(
                 options.line,
                 "yaml-group-near" if suggestion else "yaml-group",

@@ -16,10 +16,11 @@ from msgspec import Struct
 
 from hbcore.config import cluster
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tunnel_key
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import decode_text
 from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity, has_errors
 from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
+from hbcore.suggestions import find_closest
 
 MAX_FILE_BYTES = 64 * 1024
 MAX_LVS_FILE_BYTES = 256 * 1024  # load balancer files are larger; one of 86 KB is known to be in use

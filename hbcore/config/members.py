@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.syntax.lines import LocatedWord, ProblemReport, find_closest
+from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.model.config import LinkConfig, Media
 from hbcore.model.heartbeat import MAX_NODES, max_groups
+from hbcore.suggestions import find_closest
 
 MIN_NODES = 2
 MAX_CLUSTER_NODES = MAX_NODES
@@ -44,7 +45,7 @@ def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has
 def suggest_node(word: str, nodes: Sequence[str]) -> str | None:
     """Return the node that an unknown name probably means, allowing for typos or a different domain, or None."""
     same_hostname = [node for node in nodes if node.partition(".")[0] == word.partition(".")[0]]
-    return same_hostname[0] if same_hostname else find_closest(word, nodes, 0.5)
+    return same_hostname[0] if same_hostname else find_closest(word, nodes)
 
 
 def report_unknown_node(word: str, nodes: Sequence[str], line: int, report: ProblemReport) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from hbcore.api.client.public import decode_text, replace_invalid
 from hbcore.api.requests.alert import AlertRecipient
 from hbcore.api.requests.config import ConfigFiles, ConfigHistory, SettingInfo
 from hbcore.api.requests.constraint import ConstraintInfo
@@ -128,6 +129,6 @@ def render_file(data: bytes) -> list[Cell]:
     """Return the lines of a configuration file, with dim comments and without control characters."""
     lines = (
         "".join(char if char.isprintable() else "?" for char in line.expandtabs())
-        for line in data.decode("utf-8", "replace").splitlines()
+        for line in replace_invalid(decode_text(data)).splitlines()
     )
     return [cell(line, "muted" if line.lstrip().startswith("#") else "text") for line in lines]

@@ -25,7 +25,7 @@ from textual.suggester import SuggestFromList
 from textual.widget import Widget
 from textual.widgets import Button, Input, OptionList, Select, Static
 
-from hbcore.api.client.public import find_secrets, split_parameters
+from hbcore.api.client.public import find_in_value, find_secrets, is_free_text, split_parameters
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import wrap_text
@@ -103,6 +103,8 @@ class FormField:
         """Return why `value` is not acceptable, or None if it is."""
         if not value:
             return _("required") if self.required else None
+        if self.kind == "text" and not is_free_text(self.key) and (pasted := find_in_value(value)):
+            return format_message("usage-pasted", **pasted.args)
         return self.validate(value) if self.validate is not None else None
 
 

@@ -189,7 +189,8 @@ class ConfirmDialog(ModalScreen[bool]):
 
     @property
     def name_missing(self) -> bool:
-        return bool(self.accepted_names) and self.name_input.value.strip() not in self.accepted_names
+        typed = self.name_input.value.strip().lower()
+        return bool(self.accepted_names) and typed not in map(str.lower, self.accepted_names)
 
     def find_blocker(self) -> str | None:
         """Return the reason why the preview cannot be applied now, "" if that is evident, or None if it can be.

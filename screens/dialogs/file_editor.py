@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import unicodedata
 
 from textual import getters
 from textual.app import ComposeResult
@@ -12,10 +13,15 @@ from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button, TextArea
 
+from hbcore.api.client.public import decode_text, encode_text
 from hbcore.api.requests.config import EditFiles, FileName
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from screens.base import BaseApp
+
+# A terminal cannot be sent a byte that is not UTF-8, so a character for private use stands in for it during the edit.
+_SHOW_INVALID = {0xDC80 + byte: 0xF780 + byte for byte in range(0x80)}
+_RESTORE_INVALID = {shown: invalid for invalid, shown in _SHOW_INVALID.items()}
 
 
 class FileEditor(ModalScreen[bool]):
@@ -35,15 +41,16 @@ class FileEditor(ModalScreen[bool]):
     app = getters.app(BaseApp)
 
     def __init__(self, name: FileName, data: bytes, target: str) -> None:
-        """Raises ValueError if the file is not plain UTF-8 text, which could not be shown or saved faithfully."""
+        """Raises ValueError if the file has control characters, which could not be shown or saved faithfully."""
         super().__init__()
         self.file_name: FileName = name
         self.original = data
         self.target = target
-        text = data.decode("utf-8")
-        if not all(char.isprintable() or char in "\t\r\n" for char in text):
+        text = decode_text(data)
+        if not all(c.isprintable() or c in "\t\r\n" or unicodedata.category(c) in ("Zs", "Cs", "Cn") for c in text):
             raise ValueError("control character")
-        self.editor = TextArea(text, show_line_numbers=True, compact=True)
+        self._original_text = text.translate(_SHOW_INVALID)
+        self.editor = TextArea(self._original_text, show_line_numbers=True, compact=True)
         self.editor.cursor_blink = False
         self._text_at_warning = self.editor.text  # leaving with any other text needs a second Esc
 
@@ -64,14 +71,14 @@ class FileEditor(ModalScreen[bool]):
                 self.dismiss(True)
 
         request = EditFiles(
-            files={self.file_name: self.editor.text.encode()},
+            files={self.file_name: encode_text(self.editor.text.translate(_RESTORE_INVALID), self.original)},
             originals={self.file_name: hashlib.sha256(self.original).digest()},
         )
         title = format_message("tui-config-edit", name=self.file_name)
         self.app.confirm(request, title, target=self.target, on_close=on_close)
 
     def action_leave(self) -> None:
-        if self.editor.text in (self._text_at_warning, self.original.decode()):
+        if self.editor.text in (self._text_at_warning, self._original_text):
             self.dismiss(False)
         else:
             self._text_at_warning = self.editor.text

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import codecs
 
 import pytest
 from msgspec.structs import replace
 from textual.app import App
 
+from hbcore.api.requests.config import EditFiles
 from hbcore.api.requests.load_balancer import AddServer
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.replication import ConfigFinding
 from hbtui.widgets.form import ChoiceInput, FormField
 from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields, validate_ip_address, validate_port
+from screens.dialogs.file_editor import FileEditor
 from screens.dialogs.form import FormDialog
 from screens.dialogs.search import SearchDialog, SearchEntry, rank_entries
 from tests.support.tui.pilot import NARROW, running_tui
@@ -135,3 +138,15 @@ async def test_drop_down_list_can_be_removed_at_any_moment_while_it_is_mounted()
             await widget.remove()
         await pilot.pause()
         assert app.return_code is None
+
+
+@pytest.mark.system
+async def test_file_editor_keeps_the_bytes_that_it_cannot_show(monkeypatch: pytest.MonkeyPatch) -> None:
+    data = codecs.BOM_UTF8 + "node a\r\n# 主节点\r\n".encode("gbk")
+    sent: list[EditFiles] = []
+    async with running_tui(NARROW) as tui:
+        monkeypatch.setattr(tui.app, "confirm", lambda request, *args, **options: sent.append(request))
+        await tui.app.push_screen(FileEditor("ha.cf", data, ""))
+        await tui.press("end", "b", "ctrl+r")
+        await tui.until(lambda: bool(sent))
+    assert sent[0].files == {"ha.cf": data.replace(b"node a", b"node ab")}

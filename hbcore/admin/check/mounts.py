@@ -25,9 +25,10 @@ from hbcore.config.mounts import (
     to_device_path,
 )
 from hbcore.config.parsers.constraints import list_primary_chain
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import ROOT, list_mounts, read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
+from hbcore.suggestions import find_closest
 from hbcore.trusted_paths import resolve_trusted_links
 
 # How the Filesystem agent selects the other mounts of its device, which its stop unmounts too (`list_bindmounts`).

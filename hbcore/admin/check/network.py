@@ -6,7 +6,6 @@ because hbcored keeps watching for it.
 
 from __future__ import annotations
 
-import difflib
 import os
 import stat
 from collections.abc import Sequence
@@ -22,6 +21,7 @@ from hbcore.host.net.procfs_net import Subnets, find_subnet_interface
 from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.vip_placement import MAX_LABEL_CHARS, PlacementFailure, VipPlacement, format_names, is_ipv6
 from hbcore.model.config import Address, ClusterConfig, GroupDef, LinkConfig, Problem
+from hbcore.suggestions import find_closest
 
 
 def find_problems(config: ClusterConfig, local_groups: Sequence[GroupDef], proc: Path) -> Sequence[Problem]:
@@ -153,7 +153,7 @@ class _NetworkChecker:
                 return name
         # br7 is no misspelling of br0, but another interface, which may appear later.
         candidates = [name for name in self._host.by_name if name.rstrip(digits) != device.rstrip(digits)]
-        return next(iter(difflib.get_close_matches(device, candidates, n=1, cutoff=0.5)), "")
+        return find_closest(device, candidates, 0.5) or ""  # interface names are short
 
 
 def _is_target_on_link(link: LinkConfig, subnets: Subnets) -> bool:

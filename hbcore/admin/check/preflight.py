@@ -28,7 +28,7 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.refusals import enforce_refusals
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
@@ -49,6 +49,7 @@ from hbcore.model.config import (
 )
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import needs_realtime
+from hbcore.suggestions import find_closest
 
 
 class PreflightResult(Struct, frozen=True):

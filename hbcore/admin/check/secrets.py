@@ -15,12 +15,13 @@ from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF, load_tunnel_credentia
 from hbcore.config.parsers import haresources, hbcore_yaml
 from hbcore.config.parsers.alert_targets import URL
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.yaml_tree import mask_invalid
+from hbcore.config.syntax.yaml_tree import FileLoader
 from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import TUNNEL_KEY
+from hbcore.pasted_text import find_in_value
 from hbcore.redact import find_secrets, mask_config_line
 
 EXPOSURE_CODES = (
@@ -33,16 +34,19 @@ EXPOSURE_CODES = (
 
 
 def find_unusable_files(config: ClusterConfig, config_dir: Path, node: str) -> tuple[Problem, ...]:
-    """Warn about the secret files that `node`, which is this host, needs but cannot use.
+    """Warn about the secret files that `node`, which is this host, needs but cannot use, or that seem to be pasted.
 
     These are not errors, because a running hbcored raises an alarm, and fetches a missing shared secret from a peer.
     """
     findings = ProblemReport(HBCORE_YAML)
     for path in config.list_secret_files(node):
         try:
-            read_secret(config_dir / path)
+            secret = read_secret(config_dir / path)
         except OSError as error:
             findings.warning(0, "secret-file-unusable", path=config_dir / path, reason=error.strerror or "")
+            continue
+        if secret != secret.strip() or find_in_value(secret):  # only a warning, as a password may contain anything
+            findings.warning(0, "secret-file-pasted", path=config_dir / path)
     return findings.finish()
 
 
@@ -113,7 +117,7 @@ def read_files(config_dir: Path) -> dict[str, bytes | None]:
 def _locate_embedded_secrets(text: str) -> Iterator[int]:
     """Yield the line of each YAML value that contains a secret, such as a hook's command or a check's URL."""
     with contextlib.suppress(yaml.YAMLError):  # the parser reports it
-        for token in yaml.scan(mask_invalid(text), yaml.SafeLoader):
+        for token in yaml.scan(text, FileLoader):
             if isinstance(token, yaml.ScalarToken) and find_secrets(token.value.split()):
                 yield token.start_mark.line + 1
 

@@ -10,10 +10,10 @@ from xml.etree.ElementTree import Element
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.cib import CibDraft
+from hbcore.admin.name_matching import suggest_name
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import SetSetting, SettingInfo
 from hbcore.api.schema.replication import ConfigFinding
-from hbcore.config.syntax.lines import find_closest
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import options
 from hbcore.pacemaker.cib import attributes, clones, ids, roles
@@ -105,7 +105,7 @@ def _check_property(draft: CibDraft, name: str, value: str, known: Mapping[str, 
             kind = "resource" if name in options.META_ATTRIBUTES else "operation"
             raise ControlError("pcmk-property-is-default", name=name, kind=kind)
         if known:
-            raise ControlError("pcmk-property-unknown", name=name[:64], closest=find_closest(name, known, 0.0))
+            raise ControlError("pcmk-property-unknown", name=name[:64], hint=suggest_name(name, known))
         _warn(draft, scope.title, "pcmk-property-unverified", name=name)
     if name in attributes.RENAMED_PROPERTIES and (other := attributes.find_effective_name(draft.cib, name)) != name:
         _warn(draft, scope.title, "pcmk-property-renamed", name=name, other=other)
@@ -118,7 +118,7 @@ def _check_value(draft: CibDraft, location: str, name: str, value: str, known: M
     """Validate a value. An unknown name is allowed, because agents and rules can read any attribute."""
     options.validate_option(name, value, known)
     if known and name not in known:
-        _warn(draft, location, "pcmk-attribute-unknown", name=name, closest=find_closest(name, known, 0.0))
+        _warn(draft, location, "pcmk-attribute-unknown", name=name, hint=suggest_name(name, known))
 
 
 def _warn_of_overrides(draft: CibDraft, location: str, name: str, set_ids: list[str]) -> None:

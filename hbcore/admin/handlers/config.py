@@ -30,6 +30,7 @@ from hbcore.admin.dispatch import (
 )
 from hbcore.admin.groups import cib_settings
 from hbcore.admin.groups.settings import refuse_pacemaker_options
+from hbcore.admin.name_matching import suggest_name
 from hbcore.api.command_support import require_command
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config import (
@@ -57,7 +58,6 @@ from hbcore.api.schema.replication import ConfigFinding, HaCfChange
 from hbcore.api.undo_id import CONFIG_PREFIX, decode_record
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
-from hbcore.config.syntax.lines import find_closest
 from hbcore.file_text import decode_text, encode_text, replace_invalid
 from hbcore.host.storage.config_versions import (
     DISCARDED_SUFFIX,
@@ -151,7 +151,7 @@ def check_config(request: CheckConfig, context: AdminContext) -> ConfigCheckRepo
     path = Path(request.path) if request.path else context.config_dir
     if context.is_pacemaker and not request.path and not (path / "ha.cf").exists():
         raise ControlError("pcmk-no-files")
-    return ConfigCheckReport(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node))))
+    return ConfigCheckReport(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node.lower()))))
 
 
 def _read_files(context: AdminContext) -> FileContents:
@@ -261,7 +261,7 @@ def plan_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
     key = request.key
     keys = settings_edit.KEYS
     if key not in keys:
-        raise ControlError("setting-unknown", key=key, closest=find_closest(key, keys, 0.0), keys=", ".join(keys))
+        raise ControlError("setting-unknown", key=key, hint=suggest_name(key, keys), keys=", ".join(keys))
     if request.unset is bool(request.values) or (len(request.values) > 1 and key != "ping"):
         raise ControlError("setting-value-count", key=key)
     before = context.read_files()

@@ -148,7 +148,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     _require_agent_name(request.agent)
     editor = GroupFileEditor(context)
     node = name_matching.resolve_name("node", request.node, editor.config.nodes, allow_prefix=False)
-    path = ("fencing", node)
+    path = yaml_edit.find_fencing_path(editor.yaml, node)
     entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
     existing = [device for entry in entries for device in _list_members(entry)]
     device = _build_device(request, editor, existing)
@@ -255,7 +255,7 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
         node = name_matching.resolve_name("node", request.node, known, allow_prefix=False)
     except ControlError as error:
         return editor.plan().add_findings([make_absence_note(error, "hbcore.yaml")])
-    path = ("fencing", node)
+    path = yaml_edit.find_fencing_path(editor.yaml, node)
     entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
     matches = [n for n, entry in enumerate(entries) if any(wanted.items() <= m.items() for m in _list_members(entry))]
     for index in reversed(matches):

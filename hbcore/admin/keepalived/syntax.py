@@ -20,6 +20,7 @@ from msgspec import Struct, field
 from hbcore.config.load import read_config_file
 from hbcore.config.syntax.lines import shorten
 from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
+from hbcore.pasted_text import NOT_UTF8, find_pasted
 
 MAX_FILES = 500  # per node; this also ends a cycle of includes
 MAX_LINES = 50_000  # per node
@@ -239,7 +240,13 @@ class _Parser:
             is_this_host = condition[2].lower() == self._node.partition(".")[0]
             body = body[condition.end() :] if is_this_host != bool(condition[1]) else ""
         words = split_quoted(body)
-        if _TEMPLATE.search(re.sub(r'"[^"]*"', "", body)):
+        if "\r" in line:
+            self._report.error(location, "line-ends-cr")
+        elif (pasted := find_pasted(body)) and pasted.code == NOT_UTF8:
+            self._report.error(location, "not-utf8")
+        elif pasted:
+            self._report.error(location, "usage-pasted", **pasted.args)
+        elif _TEMPLATE.search(re.sub(r'"[^"]*"', "", body)):
             self._report.error(location, "import-template")
         elif _PREPROCESSOR.search(body):
             self._report.error(location, "import-preprocessor")

@@ -215,7 +215,7 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: 
     uncovered = []
     if acceptance is not None:
         covered_groups = set(acceptance.groups)
-        uncovered = [node for node in nodes if node not in acceptance.nodes]
+        uncovered = [node for node in nodes if node.lower() not in map(str.lower, acceptance.nodes)]
         groups = exposure.groups
         if exposure.name == "paused-vm":  # a property of the machines; only data at stake calls for a new decision
             groups = [group for group in groups if group.exclusive]

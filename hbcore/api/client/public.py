@@ -76,9 +76,12 @@ from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_s
 from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
 from hbcore.check_url import is_check_url
 from hbcore.duration import parse_duration_ns
+from hbcore.file_text import decode_text, encode_text, find_invalid, replace_invalid
 from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
+from hbcore.pasted_text import find_in_value, is_free_text
 from hbcore.paths import get_config_dir
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
+from hbcore.suggestions import find_closest
 
 __all__ = [
     "AFTER",
@@ -132,16 +135,21 @@ __all__ = [
     "collect_history",
     "connect",
     "count_links",
+    "decode_text",
     "describe_acceptance",
     "describe_last_served",
     "describe_restriction",
     "describe_risk",
+    "encode_text",
     "evaluate_health",
     "fetch_cluster_view",
     "fetch_incident_events",
     "fetch_incidents",
     "find_acknowledgment",
+    "find_closest",
     "find_contradictions",
+    "find_in_value",
+    "find_invalid",
     "find_joint_acknowledgment",
     "find_outages",
     "find_partitions",
@@ -164,6 +172,7 @@ __all__ = [
     "get_fencing_state",
     "get_node_state",
     "is_check_url",
+    "is_free_text",
     "is_secret_name",
     "is_supported",
     "list_addresses",
@@ -183,6 +192,7 @@ __all__ = [
     "parse_target",
     "query_node",
     "recommend_survivor",
+    "replace_invalid",
     "replay_records",
     "resolve_node_target",
     "save_last_command",

@@ -7,7 +7,6 @@ only what a script would compare. If hbcored has no exact equivalent, a note goe
 from __future__ import annotations
 
 import argparse
-import difflib
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -15,9 +14,11 @@ from typing import NoReturn
 
 from msgspec import Struct
 
+from hbcore.admin.name_matching import suggest_name
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
+from hbcore.suggestions import find_closest
 
 EXIT_OK, EXIT_FAILURE, EXIT_BAD_PARAMETER, EXIT_TIMEOUT, EXIT_UNKNOWN = 0, 1, 11, 12, 13
 TIMEOUT_S = 5.0  # same as heartbeat
@@ -257,12 +258,9 @@ def _list_ping_nodes(status: ClusterStatus) -> list[str]:
 
 def _resolve_node(name: str, status: ClusterStatus) -> str:
     names = _list_nodes(status) + _list_ping_nodes(status)
-    if name.lower() in names:
-        return name.lower()
-    close_matches = difflib.get_close_matches(name[:64].lower(), names, 1, 0.0)
-    raise BadParameterError(
-        format_message("cl-no-node", name=name[:64], closest=close_matches[0] if close_matches else "-")
-    )
+    if matches := [known for known in names if known.lower() == name.lower()]:
+        return matches[0]
+    raise BadParameterError(format_message("cl-no-node", name=name[:64], hint=suggest_name(name, names)))
 
 
 def _get_node_type(name: str, status: ClusterStatus) -> str:
@@ -363,8 +361,9 @@ def _parse_args(argv: Sequence[str]) -> ClStatusQuery:
     args = parser.parse_intermixed_args(list(argv))
     name = ALIASES.get(args.command, args.command)
     if name not in COMMANDS:
-        close_matches = difflib.get_close_matches(args.command, command_names, 1, 0.0)
-        parser.error(format_message("usage-nearest", value=args.command[:64], closest=close_matches[0]))
+        closest = find_closest(args.command, command_names)
+        code = "usage-nearest" if closest else "usage-invalid-choice"
+        parser.error(format_message(code, value=args.command[:64], closest=closest, known=", ".join(command_names)))
     positionals = tuple(args.words)
     parameter = ""
     if name == "hbparameter" and args.ping:

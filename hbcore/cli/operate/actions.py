@@ -10,7 +10,6 @@ On a terminal, an action that is risky or interrupts a service runs only after t
 from __future__ import annotations
 
 import asyncio
-import difflib
 import math
 import sys
 from collections.abc import Mapping, Sequence
@@ -39,6 +38,7 @@ from hbcore.cli.consent import ask_name
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
+from hbcore.suggestions import find_closest
 
 if TYPE_CHECKING:
     from hbcore.api.client.connection import ApiClient
@@ -100,8 +100,8 @@ def _build_scoped_action(verb: str, node: str | None, scope: str | None, duratio
     if scope is None and node in SCOPES:
         node, scope = None, node
     if scope is not None and scope not in SCOPES:
-        closest = difflib.get_close_matches(scope, SCOPES, 1, 0.4) or SCOPES
-        raise click.UsageError(format_message("usage-scope", value=scope, closest="|".join(closest)))
+        closest = find_closest(scope, SCOPES) or "|".join(SCOPES)
+        raise click.UsageError(format_message("usage-scope", value=scope, closest=closest))
     return Action(verb=verb, node=_default_node(node), scope=cast(Scope, scope or "all"), duration_s=duration_s)
 
 

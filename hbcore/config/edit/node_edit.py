@@ -123,7 +123,7 @@ def edit_yaml(text: str, change: NodeEdit, *, witness: bool = False) -> str:
             _apply_to_names(options.prefer, change),
         )
     if change.remove and not change.add:  # only the operator knows a replacement's fence device
-        text = yaml_edit.remove_key(text, ("fencing", change.remove))
+        text = yaml_edit.remove_key(text, yaml_edit.find_fencing_path(text, change.remove))
     return text
 
 

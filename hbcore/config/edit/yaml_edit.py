@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from hbcore.config.syntax.yaml_tree import is_null, mask_invalid
+from hbcore.config.syntax.yaml_tree import FileLoader, is_null
 
 EMPTY_DOCUMENT = "schema: 1\n"
 _PLAIN_KEY = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:/@+~=-]*(?<!:)")
@@ -26,6 +26,13 @@ YamlData = str | Sequence["YamlData"] | Mapping[str, "YamlData"]  # scalars are 
 def has_key(text: str, path: KeyPath) -> bool:
     root = _parse_root(text)
     return root is not None and len(_walk_path(root, path)) == len(path)
+
+
+def find_fencing_path(text: str, node: str) -> KeyPath:
+    """Return the path of a node's fence devices. The file may spell the node's name in another case."""
+    section = _find_node(text, ("fencing",))
+    keys = [key.value for key, _ in section.value] if isinstance(section, yaml.MappingNode) else []
+    return "fencing", next((key for key in keys if key.lower() == node), node)
 
 
 def get_data(text: str, path: KeyPath) -> Any:
@@ -194,7 +201,7 @@ def _find_scalars(text: str, path: KeyPath) -> list[yaml.ScalarNode]:
 
 @functools.lru_cache(maxsize=2)  # every lookup needs the tree, and none modifies it
 def _parse_root(text: str) -> yaml.Node | None:
-    return yaml.compose(mask_invalid(text), Loader=yaml.SafeLoader)
+    return yaml.compose(text, Loader=FileLoader)
 
 
 def _walk_path(root: yaml.Node, path: KeyPath) -> list[yaml.Node]:
@@ -219,7 +226,7 @@ def _find_key_column(root: yaml.Node, path: KeyPath) -> int:
 
 def _find_dash(text: str, item: yaml.Node) -> tuple[int, int]:
     """Return the index and the column of the dash that starts an item of a block list."""
-    tokens = yaml.scan(mask_invalid(text), Loader=yaml.SafeLoader)
+    tokens = yaml.scan(text, Loader=FileLoader)
     dashes = [token.start_mark for token in tokens if isinstance(token, yaml.BlockEntryToken)]
     return max((mark.index, mark.column) for mark in dashes if mark.index < item.start_mark.index)
 

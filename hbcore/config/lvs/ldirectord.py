@@ -28,9 +28,10 @@ from hbcore.config.lvs.model import (
     VirtualServiceConfig,
 )
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
+from hbcore.config.syntax.lines import ConfigLine, ProblemReport, iter_lines
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
+from hbcore.suggestions import find_closest
 
 MAX_RANGE_SERVERS = 1024  # the most real servers in one FIRST->LAST range
 MAX_FWMARK = 2**32 - 1

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import re
 
-from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
+from hbcore.config.syntax.lines import ConfigLine, ProblemReport, iter_lines
 from hbcore.model.config import Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, AuthKey, AuthMethod, Keyring
+from hbcore.suggestions import find_closest
 
 MAX_KEY_ID = 15  # heartbeat accepts IDs from 0 to 15
 MAX_KEY_CHARS = 256

@@ -23,7 +23,7 @@ import yaml
 from hbcore.check_url import is_check_url
 from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.parsers.haresources import parse_unit
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import (
     ParseFailure,
     format_config_time,
@@ -35,6 +35,7 @@ from hbcore.config.syntax.values import (
 )
 from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section, report_failure
 from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
+from hbcore.suggestions import find_closest
 
 KINDS = tuple(kind.value for kind in CheckKind)
 CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "leader")

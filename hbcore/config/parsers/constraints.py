@@ -11,9 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 import yaml
 from msgspec.structs import replace
 
-from hbcore.config.syntax.lines import LocatedWord, ProblemReport, find_closest
+from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.config.syntax.yaml_tree import get_line
 from hbcore.model.config import RELATIONS, GroupDef
+from hbcore.suggestions import find_closest
 
 ConstraintEntries = tuple[tuple[str, LocatedWord], ...]  # (constraint kind, target group) pairs
 ConstraintGraph = Mapping[str, Mapping[str, list[str]]]  # group -> constraint kind -> target groups
@@ -50,8 +51,9 @@ def apply_constraints(
         for kind, target in entries.get(name, ()):
             other = names.get(target.word)
             if other is None:
-                suggestion = find_closest(target.word, names, 0.0) or "-"
-                report.error(target.line, "constraint-unknown-group", kind=kind, value=target.word, closest=suggestion)
+                suggestion = find_closest(target.word, names) or ""
+                code = "constraint-unknown-group-near" if suggestion else "constraint-unknown-group"
+                report.error(target.line, code, kind=kind, value=target.word, closest=suggestion)
             elif other == name:
                 report.error(target.line, "constraint-self-reference", kind=kind, group=name)
             elif kind == "runs_with" and graph[name][kind] and other not in graph[name][kind]:

@@ -62,7 +62,12 @@ MAX_DEVICES = 64
 def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevice, ...]:
     """Return the fence devices, given the entries of the `fencing` section by node, and report invalid ones."""
     devices = []
-    for node, value in nodes.items():
+    seen: set[str] = set()
+    for written, value in nodes.items():
+        node = written.lower()
+        if node in seen:
+            report.error(get_line(value), "yaml-key-duplicate", key=written, section="fencing")
+        seen.add(node)
         batch_numbers = itertools.count(1)
         for entry in value.value if isinstance(value, yaml.SequenceNode) else [value]:
             members = _parse_batch_members(entry, report)

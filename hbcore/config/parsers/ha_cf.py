@@ -20,10 +20,11 @@ from msgspec.structs import replace
 from hbcore.config.parsers import ha_cf_directives, ha_cf_links, ha_cf_ping
 from hbcore.config.parsers.ha_cf_links import split_values
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import ConfigLine, LocatedWord, ProblemReport, find_closest, iter_lines
+from hbcore.config.syntax.lines import ConfigLine, LocatedWord, ProblemReport, iter_lines
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.file_text import decode_text
 from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
+from hbcore.suggestions import find_closest
 
 MAX_RESPAWN_PROGRAMS = 16
 DEFAULT_CLUSTER = "linux-ha"  # heartbeat's default
@@ -326,7 +327,7 @@ def _get_correction(failure: ParseFailure) -> str:
 def _parse_facility(word: str) -> str | ParseFailure:
     if word in ha_cf_directives.FACILITIES:
         return word
-    suggestion = find_closest(word, ha_cf_directives.FACILITIES, 0.4) or "local0"
+    suggestion = find_closest(word, ha_cf_directives.FACILITIES) or "local0"
     return values.make_failure("facility-bad", value=word, closest=suggestion)
 
 

@@ -7,9 +7,8 @@ it with an empty body.
 
 from __future__ import annotations
 
-import difflib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from msgspec import Struct, field
 
@@ -132,6 +131,8 @@ def iter_lines(
             yield ConfigLine(number, "", raw, invalid=True)
             continue
         body, mark, comment = _split_comment(raw, inline_comments, quoted)
+        if re.search(r"\r[^\r]", comment.rstrip(BLANKS)):  # an editor would show the rest as further lines
+            report.refuse(number, "line-ends-cr")
         if artifact := paste_artifacts.find_artifact(raw, inline_comments=inline_comments, quoted=quoted):
             _report_artifact(artifact, number, report, secret=secret)
             yield ConfigLine(number, "", raw, invalid=True)
@@ -147,15 +148,6 @@ def split_words(text: str) -> list[str]:
     for blank in BLANKS[1:]:
         text = text.replace(blank, " ")
     return [word for word in text.split(" ") if word]
-
-
-def find_closest(word: str, candidates: Iterable[str], cutoff: float = 0.6) -> str | None:
-    """Return the candidate most similar to `word`, or None if no similarity (0 to 1) reaches `cutoff`."""
-    names = list(candidates)
-    if exact := [name for name in names if name.lower() == word.lower()]:
-        return exact[0]
-    matches = difflib.get_close_matches(word[:64].lower(), names, 1, cutoff)
-    return matches[0] if matches else None
 
 
 def shorten(text: str, limit: int = 160) -> str:

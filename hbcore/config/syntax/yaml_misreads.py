@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import find_invalid
 from hbcore.model.config import Problem, Severity
-from hbcore.pasted_text import NOT_UTF8, find_pasted, is_free_text
+from hbcore.pasted_text import NOT_UTF8, PastedCharacter, find_in_value, find_pasted, is_free_text
 
 _COMMENT = re.compile(r"(?:^|[ \t])#.*")
 _JOINED_ENTRY = re.compile(r"\n\s*(?:[A-Za-z_][\w-]*:(?!//)|- )")
@@ -39,7 +39,7 @@ def check_tree(text: str, root: yaml.Node, prefixes: Mapping[yaml.Node, str], re
             report.error(line + source.count("\n", 0, index), "not-utf8")
         elif not is_key and path and is_free_text(path[-1]):
             continue
-        elif (pasted := find_pasted(_select_typed_text(path, node))) and pasted.char in source:  # else it is an escape
+        elif (pasted := _find_in_scalar(path, node)) and pasted.char in source:  # else it is an escape
             line += source.count("\n", 0, source.find(pasted.char))
             report.refuse(line, "pasted-value", option=place, **pasted.args)
         elif node.style is None and (joined := _JOINED_ENTRY.search(source)):
@@ -58,10 +58,9 @@ def _walk(node: yaml.Node, path: _KeyPath) -> Iterator[tuple[_KeyPath, yaml.Node
             yield from _walk(value, (*path, key.value if isinstance(key, yaml.ScalarNode) else "?"))
 
 
-def _select_typed_text(path: _KeyPath, node: yaml.ScalarNode) -> str:
-    """Return a scalar with the quotes that count for `find_pasted`. Of a command, only its own quotes do."""
-    is_command = path[-1:] == ("run",) or path[-2:-1] == ("hooks",)
-    return str(node.value) if is_command or not node.style else "'" + node.value.replace("'", "") + "'"
+def _find_in_scalar(path: _KeyPath, node: yaml.ScalarNode) -> PastedCharacter | None:
+    is_command = path[-1:] == ("run",) or path[-2:-1] == ("hooks",)  # it is split at its own quotes, not YAML's
+    return find_in_value(node.value) if node.style and not is_command else find_pasted(node.value)
 
 
 def explain_syntax_error(text: str, error: yaml.MarkedYAMLError, report: ProblemReport) -> bool:

@@ -13,14 +13,16 @@ from typing import Any
 import yaml
 
 from hbcore.config.syntax import yaml_misreads
-from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS, ParseFailure, make_failure, parse_duration
+from hbcore.suggestions import find_closest
 
 MAX_DEPTH = 20
+_TABS = re.compile(r"\t[ \t]*")
 _INVALID_TAIL = re.compile("[\ud800-\udfff].*")
 # Only YAML treats these as line breaks, so they would shift the reported line numbers.
 YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
-# What to suggest when a choice, such as `guard`, is written as a boolean.
+# What to suggest when a choice between these two, such as `guard`, is written as a boolean.
 BOOLEAN_SUGGESTIONS = {**dict.fromkeys(TRUE_WORDS, "auto"), **dict.fromkeys(FALSE_WORDS, "off")}
 # PyYAML notices a missing colon, quote or bracket only on a later line.
 UNTERMINATED_CONTEXTS = (
@@ -35,7 +37,27 @@ class _UnsupportedSyntaxError(yaml.MarkedYAMLError):
     """The document has an alias, or is nested more than MAX_DEPTH levels deep."""
 
 
-class _RestrictedLoader(yaml.SafeLoader):
+class FileLoader(yaml.SafeLoader):
+    """A loader for text as editors save it. Its marks are indexes into that text, so an edit can use them."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(_mask_invalid(text))
+        self._text = text
+
+    def scan_to_next_token(self) -> None:
+        """Skip tabs too. YAML forbids them only as indentation, but PyYAML fails on any tab between tokens."""
+        while True:
+            super().scan_to_next_token()  # type: ignore[no-untyped-call]
+            blanks = _TABS.match(self._text, self.index)
+            if blanks is None:
+                return
+            starts_line = not self._text[self._text.rfind("\n", 0, self.index) + 1 : self.index].strip()
+            if starts_line and self._text[blanks.end() : blanks.end() + 1] not in "#\r\n":
+                return
+            self.forward(len(blanks[0]))  # type: ignore[no-untyped-call]
+
+
+class _RestrictedLoader(FileLoader):
     """A loader that raises `_UnsupportedSyntaxError` before it composes the offending node.
 
     Attributes:
@@ -65,7 +87,7 @@ class _RestrictedLoader(yaml.SafeLoader):
         return node
 
 
-def mask_invalid(text: str) -> str:
+def _mask_invalid(text: str) -> str:
     """Return text that PyYAML accepts despite a comment in another encoding. Every character keeps its index."""
     # Later bytes of that comment may happen to be UTF-8, and even stand for a line break.
     return _INVALID_TAIL.sub(lambda tail: re.sub(r"[^\x00-\x7f]", "\ufffd", tail[0]), text)
@@ -73,8 +95,7 @@ def mask_invalid(text: str) -> str:
 
 def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
     """Return the root node of `text`, or None if the document is empty or an error was reported."""
-    masked = mask_invalid(text)
-    for number, line in enumerate(masked.split("\n"), 1):
+    for number, line in enumerate(_mask_invalid(text).split("\n"), 1):
         content = line.removesuffix("\r")
         if column := next((n for n, c in enumerate(content, 1) if c in YAML_ONLY_LINE_BREAKS), 0):
             corrected = f"`{content.translate(dict.fromkeys(map(ord, YAML_ONLY_LINE_BREAKS)))}`"
@@ -84,7 +105,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
             )
             return None
     try:
-        loader = _RestrictedLoader(masked)
+        loader = _RestrictedLoader(text)
         root = loader.get_single_node()
     except _UnsupportedSyntaxError as error:
         report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax")
@@ -141,13 +162,13 @@ def parse_choice(
 
 
 def match_choice(key: str, word: str, allowed: tuple[str, ...]) -> str | ParseFailure:
-    """Return `word` if it is one of the `allowed` values of `key`, and otherwise a failure that suggests one."""
+    """Return `word` if it is one of the `allowed` values of `key`, and otherwise a failure that lists them."""
     if word in allowed:
         return word
-    suggestion = BOOLEAN_SUGGESTIONS.get(word.lower())
-    if suggestion not in allowed:
-        suggestion = (word and find_closest(word, allowed, 0.0)) or allowed[0]
-    return make_failure("yaml-choice", key=key, value=word or "empty", closest=suggestion, allowed=", ".join(allowed))
+    is_switch = set(BOOLEAN_SUGGESTIONS.values()) <= set(allowed)
+    suggestion = (is_switch and BOOLEAN_SUGGESTIONS.get(word.lower())) or find_closest(word, allowed) or ""
+    code = "yaml-choice-near" if suggestion else "yaml-choice"
+    return make_failure(code, key=key, value=word or "empty", closest=suggestion, allowed=", ".join(allowed))
 
 
 def parse_duration_entry(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> int | None:
@@ -197,8 +218,9 @@ def parse_mapping(
         elif known_keys is not None and key in reserved_keys:
             report.error(line, "yaml-key-unsupported", key=key, section=context)
         elif known_keys is not None and key not in known_keys:
-            suggestion = find_closest(key, (*known_keys, *reserved_keys), 0.0) or known_keys[0]
-            report.error(line, "yaml-key-unknown", key=key, section=context, closest=suggestion)
+            suggestion = find_closest(key, known_keys) or ""
+            code = "yaml-key-unknown-near" if suggestion else "yaml-key-unknown"
+            report.error(line, code, key=key, section=context, closest=suggestion, known=", ".join(known_keys))
         else:
             entries[key] = value
     return entries

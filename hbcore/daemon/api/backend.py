@@ -438,11 +438,11 @@ class DaemonBackend:
             return refusal
         command = Command(
             CommandVerb(action.verb),
-            action.node or "",
+            (action.node or "").lower(),
             action.group or "",
             action.scope,
             device=action.verb == "fence" and not action.confirm_off,
-            also=tuple(action.also),
+            also=tuple(node.lower() for node in action.also),
             resource=action.resource or "",
             duration_s=action.duration_s,
             ignore_arp=action.ignore_arp,
@@ -458,7 +458,7 @@ class DaemonBackend:
             active = (group.definition for group in self._engine.state.groups.values())  # includes removed groups
             ids = {group.display_name: group.name for group in (*active, *config.groups)}
             command = replace(command, group=ids.get(command.group, command.group))
-        for node in (action.node, *action.also):
+        for node in (command.node, *command.also):
             if node and node not in config.nodes:
                 return make_message("no-such-node", node=node, known=", ".join(config.nodes))
         if action.resource and (group := self._engine.state.groups.get(command.group)):

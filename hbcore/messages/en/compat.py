@@ -64,7 +64,7 @@ MESSAGES: dict[str, str] = {
     "cl-running": "Heartbeat is running on this machine.",
     "cl-stopped": "Heartbeat is stopped on this machine.",
     "cl-refuses": "Heartbeat is apparently running on this machine, but refuses my connection.",
-    "cl-no-node": "unknown node {name}; closest match: {closest}",
+    "cl-no-node": "unknown node {name}{hint}",
     "cl-no-link": "there is no link {link} to {name}; available: {known}",
     "cl-own-link": "{name} is this node, which has no link to itself; query {other} instead",
     "cl-one-way": "link {link} is one-way: heartbeats arrive from {name}, but {name} receives none",

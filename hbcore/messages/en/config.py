@@ -7,6 +7,8 @@ from hbcore.messages.plural import Plural
 
 SYNTAX = {
     "utf16": "the file is encoded as UTF-16: save it as UTF-8",
+    "line-ends-cr": "a line ends in a carriage return alone, so the next one is ignored: save the file with LF or "
+    "CRLF line ends",
     "not-utf8": "invalid UTF-8: save the file as UTF-8, or retype the line in ASCII",
     "not-utf8-column": "invalid UTF-8 in column {column}: save the file as UTF-8, or retype the line in ASCII",
     "comment-truncates-value": "{value} is truncated because # always starts a comment and cannot be part of a value: "
@@ -471,9 +473,11 @@ YAML = {
     "yaml-key-not-string": "{section} has a key that is not a plain string",
     "yaml-key-duplicate": "{key} appears twice in {section}: remove one",
     "yaml-key-unsupported": "{key} in {section} is not supported in this version: remove it",
-    "yaml-key-unknown": "unknown key {key} in {section}; did you mean {closest}?",
+    "yaml-key-unknown-near": "unknown key {key} in {section}; did you mean {closest}?",
+    "yaml-key-unknown": "unknown key {key} in {section}; valid keys: {known}",
     "yaml-not-boolean": "{key} must be true or false",
-    "yaml-choice": "{key} cannot be {value}; did you mean {closest}? Valid values: {allowed}",
+    "yaml-choice-near": "{key} cannot be {value}; did you mean {closest}? Valid values: {allowed}",
+    "yaml-choice": "{key} cannot be {value}; valid values: {allowed}",
     "yaml-not-node-list": "{key} takes a list of nodes: use `{suggestion}`",
     "too-many-witnesses": "too many witnesses: at least two nodes must be able to run groups (remaining: {left})",
     "fencing-agent": "{node} needs a valid fence agent (found: {agent}), such as {{agent: fence_ipmilan, ip: "
@@ -488,7 +492,8 @@ YAML = {
     "run-user-bad": "`user` must be a user name, such as nobody",
     "too-many-hooks": "more than {limit} {event} hooks: combine them in a script",
     "constraint-bad": "`{kind}` takes the name of another group. `starts_after` and `prefers_apart` also take a list",
-    "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
+    "constraint-unknown-group-near": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
+    "constraint-unknown-group": "`{kind}` refers to unknown group {value}: use the name of a group",
     "constraint-one-primary": "`runs_with` takes one group, but {group} has {first} and {other}. Keep one, and let "
     "that group run with the other",
     "constraint-self-reference": "`{kind}` of {group} refers to the group itself",
@@ -538,7 +543,8 @@ YAML = {
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",
-    "policy-unknown-resource": "group {group} has no resource {resource}; did you mean {closest}?",
+    "policy-unknown-resource-near": "group {group} has no resource {resource}; did you mean {closest}?",
+    "policy-unknown-resource": "group {group} has no resource {resource}; its resources: {known}",
     "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",
@@ -702,6 +708,8 @@ HOST_CHECKS = {
     "`hbctl group edit --set`, or name a private file instead",
     "secret-in-arguments": "{resource} is a script, so it receives its password as an argument, which other users can "
     "see while it runs: use an OCF agent, or let the script read the file itself",
+    "secret-file-pasted": "the secret in {path} starts or ends with a space, or has a character that was probably "
+    "pasted: retype it, unless that is part of the secret",
     "secret-file-unusable": "cannot use secret file {path}: {reason}",
     "secret-path": "{option} must be an absolute file path, or {dir}/NAME for a file that is copied to the other nodes",
     "param-name": "{name} is not a valid parameter name: use letters, digits and underscores",

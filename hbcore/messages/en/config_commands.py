@@ -83,7 +83,7 @@ MESSAGES: dict[str, str] = {
     "export-exists": "{path} exists and has other contents. Use --force to overwrite it.",
     "config-no-files": "There is no configuration in {path}. Create a cluster with `hbctl cluster setup`.",
     # config set, edit and apply
-    "setting-unknown": "Unknown setting {key}; did you mean {closest}? The settings are: {keys}.",
+    "setting-unknown": "Unknown setting {key}{hint}. The settings are: {keys}.",
     "setting-value-count": "Give either one value for {key}, or --unset.",
     "setting-yaml-invalid": "{location}: {reason}. Fix this first with `hbctl config edit`.",
     "edit-again": "Edit again? [Y/n]",

@@ -127,7 +127,7 @@ MESSAGES: dict[str, str] = {
     "fence-agent-misspelled": "{agent} is not installed on {node}. Did you mean {closest}?",
     "fence-cuts-power": "Set to true to confirm that this agent powers the node off. Disconnecting it is not enough.",
     "fence-no-metadata": "{agent} returned no valid metadata. To see why, run `{agent} -o metadata` on the node.",
-    "fence-param-unknown": "{agent} has no parameter {name}; closest match: {closest}. Its parameters are: {known}.",
+    "fence-param-unknown": "{agent} has no parameter {name}{hint}. Its parameters are: {known}.",
     "fence-param-missing": "{agent} requires {name}=VALUE ({text}).",
     "fence-param-unusable": "The value of {name} cannot be used. It must be one line of text, and not empty.",
     "fence-params-rejected": "{agent} rejects these parameters: {error}",

@@ -55,7 +55,7 @@ MESSAGES: dict[str, str] = {
     "dashes or underscores.",
     "pcmk-attribute-text": "The value of {name} cannot contain control characters.",
     "pcmk-attribute-value": "`{value}` is not a valid value for {name}. Examples: {examples}.",
-    "pcmk-attribute-unknown": "{name} is not a standard option, so it may have no effect. Did you mean {closest}?",
+    "pcmk-attribute-unknown": "{name} is not a standard option, so it may have no effect{hint}.",
     "pcmk-property-renamed": "{name} has no effect, because its new name, {other}, is set too.",
     "pcmk-attribute-overridden": "{name} is also set in {sets}, which is not changed and may take precedence.",
     "tui-wizard-meta": "A meta attribute of Pacemaker. Leave it empty to use the default.",
@@ -63,7 +63,7 @@ MESSAGES: dict[str, str] = {
     "help-config-set-defaults": "set a default of all resources, such as resource-stickiness, or of all operations, "
     "such as timeout",
     "help-config-set-node": "set a permanent attribute of this node",
-    "pcmk-property-unknown": "Pacemaker has no cluster property {name}; did you mean {closest}?",
+    "pcmk-property-unknown": "Pacemaker has no cluster property {name}{hint}.",
     "pcmk-property-is-default": "{name} is not a cluster property. To set it as a default, add --defaults {kind}.",
     "pcmk-property-managed": "{name} is set by Pacemaker itself, and cannot be changed.",
     "pcmk-property-unverified": "{name} could not be checked, because Pacemaker's tools did not list the cluster "

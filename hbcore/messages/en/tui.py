@@ -173,7 +173,8 @@ MESSAGES: dict[str, str] = {
     # Screens
     "tui-settings": "Settings",
     "tui-settings-one-of": "{value} must be one of {known}",
-    "tui-settings-unknown": "unknown name {value}; did you mean {closest}?",
+    "tui-settings-unknown-near": "unknown name {value}; did you mean {closest}?",
+    "tui-settings-unknown": "unknown name {value}",
     "tui-settings-no-value": "{value} requires a value",
     "tui-settings-file": "Saved in {path}, which you can also edit directly.",
     "tui-settings-theme": "Theme",

@@ -13,7 +13,7 @@ MESSAGES: dict[str, str] = {
     "tui-config-no-undo": "No command made this version, so there is nothing to undo.",
     "tui-config-rollback": "Roll back to version {version}",
     "tui-config-edit": "Edit {name}",
-    "tui-config-not-text": "{name} is not plain UTF-8 text. Edit it with `hbctl config edit`.",
+    "tui-config-not-text": "{name} contains control characters. Edit it with `hbctl config edit`.",
     "tui-field-example": "e.g. {example}",
     "tui-setting-title": "Set {key}",
     "tui-setting-reset": "Restore the default of {key}",

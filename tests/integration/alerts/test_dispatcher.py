@@ -425,7 +425,7 @@ def test_queued_messages_are_merged_into_one() -> None:
         ("to: json://relay/hook?user=me&pass=hushhush", "alerts-secret"),
         ("to: ops@example.com", "alerts-to"),
         ("to: {}", "alerts-to"),
-        ("too: x", "yaml-key-unknown"),
+        ("too: x", "yaml-key-unknown-near"),
         ("", "alerts-to"),
     ],
 )

@@ -399,7 +399,7 @@ HBCORE_YAML = [
     # times
     _append("hbcore.yaml", "profile: fst", "did you mean fast", "a misspelt profile"),
     _append("hbcore.yaml", "profile: slow", "standard, fast, vm, wan", "a profile not known"),
-    _append("hbcore.yaml", "profile: [fast]", "did you mean", "a list of profiles"),
+    _append("hbcore.yaml", "profile: [fast]", "values: standard, fast", "a list of profiles"),
     _append("hbcore.yaml", "profile: fast", "keepalive 100ms (ha.cf:2) and deadtime 500ms (ha.cf:3)",
          "a profile beside other times"),
     _append("hbcore.yaml", "timing: {keepalive: 100ms}", "ha.cf:2", "a time in two files"),

@@ -76,11 +76,12 @@ def test_keepalive_or_deadtime_conflicting_with_the_profile_is_one_error(
 
 @pytest.mark.parametrize(
     "profile, near",
-    [("fst", "fast"), ("Fast", "fast"), ("vn", "vm"), ("standart", "standard"), ("", "standard"), ("lan", "wan")],
+    [("fst", "fast"), ("Fast", "fast"), ("vn", ""), ("standart", "standard"), ("", ""), ("lan", "")],
 )
-def test_unknown_profile_error_suggests_the_nearest_name(profile: str, near: str) -> None:
+def test_unknown_profile_error_suggests_only_a_close_name(profile: str, near: str) -> None:
     (text,) = config_errors("", f"profile: {profile}\n")
-    assert text.startswith("hbcore.yaml:2: error: profile cannot be ") and f"did you mean {near}?" in text
+    assert text.startswith("hbcore.yaml:2: error: profile cannot be ") and "standard, fast, vm, wan" in text
+    assert f"did you mean {near}?" in text if near else "did you mean" not in text
 
 
 # -- times in either file ----------------------------------------------------------------------------------------------

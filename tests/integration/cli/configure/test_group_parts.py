@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import shlex
 import shutil
@@ -306,7 +307,6 @@ def test_removing_a_misspelled_name_says_what_exists(place: Path) -> None:
     [
         (f"group add {WEB} named", "group-exists"),
         ("group add 192.168.100.101/24/eth0 named --prefer node1", "group-exists"),
-        ("group edit web --note caf\udce9", "draft-invalid"),
         ("resource add web httpd --restarts 1", "resource-exists"),
         ("resource edit httpd --stop-timeout soon", "duration-bad"),
         ("resource edit httpd password=hunter2", "password-in-arguments"),
@@ -352,3 +352,40 @@ def test_disk_is_removed_only_while_its_service_is_disabled(place: Path) -> None
     change(place, "resource disable rsyncd")
     change(place, "resource remove Filesystem")
     change(place, "resource enable rsyncd")
+
+
+@pytest.mark.parametrize(
+    ("line", "cause"),
+    [
+        ("fence add node1 fence_apc ip=10。0。0。1", "U+3002"),
+        ("fence add node1 fence_apc username=“admin”", "U+201C"),
+        ("resource edit httpd --restarts ２", "U+FF12"),
+        ("group edit web –-force", "U+2013"),
+        ("group edit web --note caf\udce9", "not UTF-8"),
+        ("group edit web --prefer node2 --reason \udcce\udcac\udcbb\udca4", "not UTF-8"),  # GBK
+    ],
+)
+def test_pasted_argument_is_refused_with_its_cause(place: Path, line: str, cause: str) -> None:
+    status, result = hbctl(place, line)
+    assert status == 2 and cause in result["error"]["text"], result
+
+
+def test_edits_keep_the_encoding_and_the_line_ends_of_each_file(place: Path) -> None:
+    head = codecs.BOM_UTF8 + "# 主节点\r\n".encode("gbk")
+    fencing = b"fencing:\r\n  NODE1: {agent: fence_apc, ip: 192.0.2.1}\t# caf\xe9\r\n"
+    before = {}
+    for name in ("ha.cf", "haresources", "hbcore.yaml"):
+        before[name] = head + (place / name).read_bytes().replace(b"\n", b"\r\n")
+        (place / name).write_bytes(before[name] + fencing * (name == "hbcore.yaml"))
+    for line in (
+        "group edit web --prefer NODE2 --failback manual --note 主站，“勿动” --reason 维护：换线",
+        "config set logfacility local3",
+        "fence remove Node1 --yes",
+    ):
+        code, result = hbctl(place, line)
+        assert (code, result.get("changed")) == (0, True), result
+    for name, old in before.items():
+        new = (place / name).read_bytes()
+        assert new != old and new.startswith(head) and new.count(b"\n") == new.count(b"\r\n"), new
+        assert len(set(old.split(b"\n")) - set(new.split(b"\n"))) <= 1, new
+    assert b"NODE1" not in (place / "hbcore.yaml").read_bytes()

@@ -73,7 +73,7 @@ def test_resource_refers_to_a_named_check() -> None:
     [
         ("{interval: 1}", "check-kind"),
         ("{link: lo, run: /bin/true}", "check-kind"),
-        ("{htpp: x}", "yaml-key-unknown"),
+        ("{htpp: x}", "yaml-key-unknown-near"),
         ("pidof nginx", "yaml-not-mapping"),
         ("{run: [pidof, nginx]}", "run-no-command"),
         ('{run: "a\\0"}', "run-no-command"),
