@@ -201,17 +201,30 @@ class TranslatedHelp:
         self.help_code = code
 
 
+def explain_pasted(name: str, text: str) -> str:
+    """Return why the value of the parameter `name` is refused (`hbcore.pasted_text`), or "" if it is not."""
+    # Imported here, because every command loads this module, and few arguments need them.
+    from hbcore.file_text import find_invalid
+    from hbcore.pasted_text import find_in_value, is_free_text
+    from hbcore.redact import is_secret_name
+
+    if find_invalid(text) >= 0:
+        return format_message("usage-not-utf8")
+    key = text.partition("=")[0] if "=" in text else ""  # of NAME=VALUE
+    if is_free_text(name) or is_free_text(key) or is_secret_name(key) or (pasted := find_in_value(text)) is None:
+        return ""
+    return format_message("usage-pasted", **pasted.args)
+
+
 class HbctlParameter(TranslatedHelp, click.Parameter):
     """An argument or option that is completed with the values that its metavar names, such as NODE or DIR."""
 
     def type_cast_value(self, ctx: click.Context, value: Any) -> Any:
         """Refuse pasted characters before the type sees them, since `int` would accept a full-width digit."""
         for text in value if isinstance(value, list | tuple) else [value]:
-            if isinstance(text, str) and not text.isascii() and not self._names_local_file():
-                from hbcore.cli.usage import explain_pasted
-
-                if reason := explain_pasted(self.name or "", text):
-                    raise click.BadParameter(reason, ctx, self)
+            is_suspect = isinstance(text, str) and not text.isascii() and not self._names_local_file()
+            if is_suspect and (reason := explain_pasted(self.name or "", text)):
+                raise click.BadParameter(reason, ctx, self)
         return super().type_cast_value(ctx, value)
 
     def _names_local_file(self) -> bool:

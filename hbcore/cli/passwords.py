@@ -17,10 +17,11 @@ import click
 
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES
+from hbcore.file_text import decode_text, encode_text
 from hbcore.messages import format_message
 from hbcore.redact import MASK, is_secret_name, split_parameters
 
-_READ_LIMIT = MAX_TEXT_BYTES + len("\r\n")  # the source may have no end, like /dev/zero
+_READ_LIMIT = MAX_TEXT_BYTES + len("\ufeff\r\n".encode())  # the source may have no end, like /dev/zero
 _PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
 
@@ -75,14 +76,15 @@ def _replace_placeholder(match: re.Match[str]) -> str:
 def read_secret_file(path: Path) -> bytes:
     """Return the first line of a file on this machine, which may be a pipe. Raises OSError or ControlError."""
     with path.open("rb") as file:
-        return _require_short(file.readline(_READ_LIMIT).rstrip(b"\r\n"), str(path))
+        line = decode_text(file.readline(_READ_LIMIT))
+    return _require_short(encode_text(line.rstrip("\r\n")), str(path))
 
 
 def read_password(name: str) -> str:
     """Prompt for a secret without echoing it or, without a terminal, read a line from standard input."""
     if sys.stdin.isatty():
         return getpass.getpass(format_message("ask-password", name=name) + " ")
-    line = sys.stdin.readline(_READ_LIMIT).rstrip("\r\n")
+    line = decode_text(encode_text(sys.stdin.readline(_READ_LIMIT))).rstrip("\r\n")
     _require_short(os.fsencode(line), name)
     return line
 

@@ -8,12 +8,10 @@ from collections.abc import Sequence
 import click
 
 from hbcore.cli import tree
-from hbcore.file_text import find_invalid
+from hbcore.cli.command import explain_pasted
 from hbcore.messages import format_message
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from hbcore.messages.i18n import _
-from hbcore.pasted_text import find_in_value, is_free_text
-from hbcore.redact import is_secret_name
 from hbcore.suggestions import find_closest
 
 MIN_SIMILARITY = 0.7
@@ -70,16 +68,6 @@ def explain_error(error: click.UsageError) -> str:
         typed = f"{error.parent} {word}".lstrip()  # the word alone may be the suggestion, as in `node standby`
         return format_message("usage-nearest", value=typed, closest=format_message("usage-or").join(suggestions))
     return format_message("usage-invalid-choice", value=word, known=", ".join(tree.summarize_children(error.parent)))
-
-
-def explain_pasted(name: str, text: str) -> str:
-    """Return why the value of the parameter `name` is refused (`hbcore.pasted_text`), or "" if it is not."""
-    if find_invalid(text) >= 0:
-        return format_message("usage-not-utf8")
-    key = text.partition("=")[0] if "=" in text else ""  # of NAME=VALUE
-    if is_free_text(name) or is_free_text(key) or is_secret_name(key) or (pasted := find_in_value(text)) is None:
-        return ""
-    return format_message("usage-pasted", **pasted.args)
 
 
 def format_advice(error: click.UsageError, path: str) -> list[str]:

@@ -316,10 +316,9 @@ def _apply_policies(
         resource = resources.get(entry.resource)
         if resource is None:
             suggestion = find_closest(entry.resource, resources) or ""
-            code = "policy-unknown-resource-near" if suggestion else "policy-unknown-resource"
             report.error(
                 entry.line,
-                code,
+                "policy-unknown-resource-near" if suggestion else "policy-unknown-resource",
                 resource=entry.resource,
                 group=group.name,
                 closest=suggestion,

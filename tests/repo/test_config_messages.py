@@ -57,6 +57,8 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "non-ascii-character": {"name", "number", "char", "column", "suggestion"},
     "lookalike": {"name", "number", "char", "latin", "column", "suggestion"},
     "invisible-character": {"name", "number", "column", "suggestion"},
+    "pasted-value": {"option", "name", "number"},
+    "pasted-column": {"column", "name", "number"},
     "comment-mark": {"mark", "column", "suggestion"},
     "escaped-comment": {"column", "suggestion"},
     "escaped-character": {"char", "column", "suggestion"},

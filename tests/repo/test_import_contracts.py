@@ -39,6 +39,7 @@ IMPURE |= {
 }
 IMPURE |= {"tempfile", "threading", "time", "uuid"}
 
+TEXT_MODULES = ("file_text", "pasted_text", "suggestions")  # they use only the standard library
 # The only modules that may load paramiko, imported when they are used.
 SSH_MODULES = ("hbcore.api.client.ssh_paramiko", "hbcore.api.client.ssh_handover")
 # Generates the tunnel's certificates, in a separate process.
@@ -138,7 +139,17 @@ def test_messages_package_imports_only_itself_durations_and_the_stdlib() -> None
 def test_low_level_packages_load_only_the_model(room: str) -> None:
     trace = probe(f"hbcore.{room}")
     packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
-    assert packages <= {room, "model", "duration", "check_url", "group_options", "paths", "trusted_paths", "redact"}
+    assert packages <= {
+        room,
+        "model",
+        "duration",
+        "check_url",
+        "group_options",
+        "paths",
+        "trusted_paths",
+        "redact",
+        *TEXT_MODULES,
+    }
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:
@@ -160,6 +171,7 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
         "group_options",
         "paths",
         "redact",
+        *TEXT_MODULES,
     }
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()

@@ -297,7 +297,7 @@ def plan_apply(request: ApplyFiles, context: AdminContext) -> ChangePlan:
         if not is_shared_secret(path):
             raise ControlError("apply-secret-name", path=path)
         with contextlib.suppress(FileNotFoundError):
-            if (context.config_dir / path).read_bytes().splitlines()[:1] != data.splitlines()[:1]:
+            if _get_secret((context.config_dir / path).read_bytes()) != _get_secret(data):
                 raise ControlError("apply-secret-differs", path=path)
     policy = EditPolicy.FORCE if request.force else EditPolicy.COMMIT
     plan = _plan_replacement(context, context.read_files(), request.files, request.secrets, policy)
@@ -368,6 +368,10 @@ def _find_masked_lines(data: bytes) -> set[str]:
     """Return the lines in which a password reads as the mask, as in the output of `hbctl config show`."""
     lines = replace_invalid(decode_text(data)).splitlines()
     return {line for line in lines if MASK in line and mask_config_line(line.replace(MASK, "x")) == line}
+
+
+def _get_secret(data: bytes) -> str:
+    return decode_text(data).partition("\n")[0].rstrip("\r")
 
 
 def _hash(data: bytes) -> bytes:

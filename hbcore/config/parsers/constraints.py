@@ -52,8 +52,13 @@ def apply_constraints(
             other = names.get(target.word)
             if other is None:
                 suggestion = find_closest(target.word, names) or ""
-                code = "constraint-unknown-group-near" if suggestion else "constraint-unknown-group"
-                report.error(target.line, code, kind=kind, value=target.word, closest=suggestion)
+                report.error(
+                    target.line,
+                    "constraint-unknown-group-near" if suggestion else "constraint-unknown-group",
+                    kind=kind,
+                    value=target.word,
+                    closest=suggestion,
+                )
             elif other == name:
                 report.error(target.line, "constraint-self-reference", kind=kind, group=name)
             elif kind == "runs_with" and graph[name][kind] and other not in graph[name][kind]:

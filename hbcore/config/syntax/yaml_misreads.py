@@ -31,7 +31,8 @@ def check_tree(text: str, root: yaml.Node, prefixes: Mapping[yaml.Node, str], re
         line = node.start_mark.line + 1
         place = ".".join(path[-2:]) or report.file  # enough to find it, and a renamed group does not change it
         if node in prefixes:
-            report.refuse(line, "yaml-tag" if prefixes[node] == "!" else "yaml-anchor", option=place)
+            is_tag = prefixes[node] == "!"
+            report.refuse(line, "yaml-tag" if is_tag else "yaml-anchor", option=place)
         if not isinstance(node, yaml.ScalarNode):
             continue
         source = text[node.start_mark.index : node.end_mark.index]

@@ -47,14 +47,14 @@ class FileLoader(yaml.SafeLoader):
     def scan_to_next_token(self) -> None:
         """Skip tabs too. YAML forbids them only as indentation, but PyYAML fails on any tab between tokens."""
         while True:
-            super().scan_to_next_token()  # type: ignore[no-untyped-call]
+            super().scan_to_next_token()
             blanks = _TABS.match(self._text, self.index)
             if blanks is None:
                 return
             starts_line = not self._text[self._text.rfind("\n", 0, self.index) + 1 : self.index].strip()
             if starts_line and self._text[blanks.end() : blanks.end() + 1] not in "#\r\n":
                 return
-            self.forward(len(blanks[0]))  # type: ignore[no-untyped-call]
+            self.forward(len(blanks[0]))
 
 
 class _RestrictedLoader(FileLoader):
@@ -167,8 +167,13 @@ def match_choice(key: str, word: str, allowed: tuple[str, ...]) -> str | ParseFa
         return word
     is_switch = set(BOOLEAN_SUGGESTIONS.values()) <= set(allowed)
     suggestion = (is_switch and BOOLEAN_SUGGESTIONS.get(word.lower())) or find_closest(word, allowed) or ""
-    code = "yaml-choice-near" if suggestion else "yaml-choice"
-    return make_failure(code, key=key, value=word or "empty", closest=suggestion, allowed=", ".join(allowed))
+    return make_failure(
+        "yaml-choice-near" if suggestion else "yaml-choice",
+        key=key,
+        value=word or "empty",
+        closest=suggestion,
+        allowed=", ".join(allowed),
+    )
 
 
 def parse_duration_entry(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> int | None:
@@ -219,8 +224,14 @@ def parse_mapping(
             report.error(line, "yaml-key-unsupported", key=key, section=context)
         elif known_keys is not None and key not in known_keys:
             suggestion = find_closest(key, known_keys) or ""
-            code = "yaml-key-unknown-near" if suggestion else "yaml-key-unknown"
-            report.error(line, code, key=key, section=context, closest=suggestion, known=", ".join(known_keys))
+            report.error(
+                line,
+                "yaml-key-unknown-near" if suggestion else "yaml-key-unknown",
+                key=key,
+                section=context,
+                closest=suggestion,
+                known=", ".join(known_keys),
+            )
         else:
             entries[key] = value
     return entries

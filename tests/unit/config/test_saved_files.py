@@ -16,6 +16,7 @@ import pytest
 
 from hbcore.admin.check.secrets import find_unusable_files
 from hbcore.admin.keepalived import syntax
+from hbcore.cli.passwords import read_secret_file
 from hbcore.config.load import load_config
 from hbcore.config.lvs import load as lvs_load
 from hbcore.config.refusals import enforce_refusals
@@ -70,7 +71,7 @@ def read_file(name: str, data: bytes, directory: Path) -> Reading:
         return (loaded.theme, loaded.glyphs, loaded.keys, loaded.clusters), loaded.errors
     if name == "secret":
         try:
-            return read_secret(path), []
+            return (read_secret(path), read_secret_file(path)), []
         except OSError as error:
             return None, [str(error)]
     result: object
