@@ -170,6 +170,8 @@ def find_remedy(text: str) -> str:
 def add_remedy(text: str) -> str:
     """Append its remedy to a message that is shown without an incident, such as the reason for a refusal."""
     remedy = find_remedy(text)
+    if remedy and text.endswith("."):
+        return join_sentences([text, remedy])
     return coded("with-remedy", text=text, remedy=remedy) if remedy else text
 
 

@@ -12,7 +12,7 @@ import contextlib
 import os
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -58,7 +58,7 @@ from hbcore.history.event_log import EventLog
 from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
 from hbcore.host.process.run import call_helper, kill_process
-from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons, undo
+from hbcore.pacemaker import history, outcomes, pins, planner, postconditions, snapshot, stop_reasons, undo
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.events import extract_events
@@ -275,6 +275,9 @@ class PacemakerBackend:
     ) -> int:
         """Record an accepted action and return its command ID."""
         self._changed.set()
+        for earlier in self._submitted.values():
+            if earlier.process is not None:
+                earlier.process.poll()  # reaps one that has outlasted its result
         self._last_command_id += 1
         self._submitted[self._last_command_id] = SubmittedAction(time.monotonic(), goal, process, command)
         self._submitted.pop(self._last_command_id - MAX_SUBMITTED_ACTIONS, None)
@@ -282,7 +285,7 @@ class PacemakerBackend:
         return self._last_command_id
 
     async def wait_for_config_change(
-        self, group: str, effects: Sequence[PlannedEffect], timeout_s: float
+        self, group: str, effects: Sequence[PlannedEffect], timeout_s: float, earlier: Iterable[history.OperationRecord]
     ) -> SettleResult:
         """Like `wait_settled`, for a change that has just been written to the CIB.
 
@@ -290,25 +293,30 @@ class PacemakerBackend:
             group: The group that was changed, or "" for a deletion or a setting.
             effects: Those of the preview. Whatever they start or move must run afterward.
             timeout_s: How long to wait.
+            earlier: The operations on record before the change. A start may have failed before this backend existed.
         """
         goal = postconditions.define_goal(Action(verb=GROUP_CHANGE_VERB, group=group), self._observation, effects)
+        goal = replace(goal, known_records=frozenset(earlier))
         if not group:  # the change may stop groups on purpose, and only its effects tell what to wait for
             planned = postconditions.list_planned_groups(self._observation, effects)
             goal = replace(goal, action=replace(goal.action, group=None if effects else ""), running=planned)
         result = await self.wait_settled(self._register_goal(goal), timeout_s)
         if not group or not result.done:
             return result
-        failures = list(result.messages)
-        notice = stop_reasons.find_cluster_blocker(self._snapshot)
         status = self._observation.find_group(group)
-        if notice is not None:  # the group was configured as requested, and starts once the blocker is gone
-            failures = [] if all(item.code == "pcmk-result" for item in failures) else failures
-        else:
-            if not failures and (blocked := [effect.subject for effect in effects if effect.kind == "blocked"]):
-                failures = [make_message("pcmk-result-blocked", names=", ".join(blocked))]
-            if status is not None and self._observation.is_unmanaged(status):
-                notice = make_message("pcmk-change-deferred", group=group)
-        return replace(result, ok=not failures, messages=[*failures, *filter(None, [notice])])
+        if status is not None and self._observation.is_unmanaged(status):
+            deferred = make_message("pcmk-change-deferred", group=group)
+            blocker = stop_reasons.find_cluster_blocker(self._snapshot)
+            if blocker is not None and blocker.code == "pcmk-why-maintenance":  # the operator wants nothing started yet
+                unmet = [
+                    item for item in postconditions.find_unmet(goal, self._observation) if item.code != "pcmk-result"
+                ]
+                return replace(result, ok=not unmet, messages=[*unmet, blocker])
+            result = replace(result, messages=[*result.messages, deferred])
+        if result.ok and (blocked := [effect.subject for effect in effects if effect.kind == "blocked"]):
+            failure = make_message("pcmk-result-blocked", names=", ".join(blocked))
+            return replace(result, ok=False, messages=[failure, *result.messages])
+        return result
 
     async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
         return ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
@@ -339,16 +347,15 @@ class PacemakerBackend:
         else:
             elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
             return SettleResult(done=False, ok=False, messages=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
-        notices = []
+        messages = outcomes.explain_result(submitted.goal, self._observation, failures)
         if command_id in self._unfinished_moves:
             self._unfinished_moves.remove(command_id)
             if action.verb == UNDO_VERB:
                 changes = decode_record(action.undo_id).changes
                 await planner.patch_cib(lambda cib: undo.end_returns(cib, changes))
             else:
-                notices = await pins.finish_moves(submitted.goal.moves or [action], self._observation)
+                messages += await pins.finish_moves(submitted.goal.moves or [action], self._observation)
             await self.refresh()
-        messages = [*failures, *notices]
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:
@@ -358,12 +365,15 @@ class PacemakerBackend:
         starting, stopping or waiting for its agent to choose a primary. The scheduler does not list operations that
         have already begun.
         """
-        if submitted.process is not None and submitted.process.poll() is None:
+        goal = submitted.goal
+        is_running = submitted.process is not None and submitted.process.poll() is None
+        if is_running and goal.action.verb != "group-restart":
             return True
         _, actions = await planner.run_scheduler("--live-check")
         await self.refresh()
+        if is_running and not outcomes.has_restart_failed(goal, self._observation):
+            return True
         group_by_resource = planner.map_resources_to_groups(self._status)
-        goal = submitted.goal
         active = {
             group_by_resource.get(strip_clone_suffix(action.get("resource", "")))
             for action in actions or ()

@@ -29,7 +29,7 @@ from hbcore.config.parsers.haresources import ADDRESS_KINDS, is_secret
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import meta
 from hbcore.pacemaker.cib.attributes import parse_score
-from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role
+from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role, is_true
 from hbcore.pacemaker.cib.parameters import ParameterIndex
 from hbcore.pacemaker.history import OperationRecord, parse_int
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -132,8 +132,10 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
         orphaned = make_message("pcmk-why-orphan", name=name)
         group = replace(group, reasons=[orphaned], failover_blocker=orphaned)
     elif _is_unmanaged(item, context) and not any(resource.state == "blocked" for resource in group.resources):
-        blocker = make_message("failover-unmanaged", group=name) if group.state == "started" else None
-        group = replace(group, reasons=[make_message("pcmk-group-unmanaged"), *group.reasons], failover_blocker=blocker)
+        repair = _advise_on_unmanaged(name, context)
+        blocker = make_message("failover-unmanaged", group=name, repair=repair) if group.state == "started" else None
+        reason = make_message("pcmk-group-unmanaged", repair=repair)
+        group = replace(group, reasons=[reason, *group.reasons], failover_blocker=blocker)
     if group.is_down and group.state != "blocked":
         names = [*dict.fromkeys(map(get_resource_id, group.resources)), name]
         standbys = [
@@ -183,6 +185,18 @@ def _is_unmanaged(item: Element, context: ResourceContext) -> bool:
         and "maintenance" not in context.node_flags.get(_get_node(member) or "", ())
         for member in item.iter("resource")
     )
+
+
+def _advise_on_unmanaged(group: str, context: ResourceContext) -> str:
+    """Return the step that puts an unmanaged group under Pacemaker's control again."""
+    members = list(context.definitions.get(group, Element("none")).iter())
+    if any(not is_true(meta.read_attribute(item, "is-managed") or "true") for item in members):
+        return coded("pcmk-repair-manage", group=group)
+    if any(item.get("id") in context.causes.unmanaged for item in members):
+        return coded("pcmk-repair-group-maintenance", group=group)
+    blocker = context.causes.cluster_blocker
+    is_cluster_wide = blocker is not None and blocker.code == "pcmk-why-maintenance"
+    return coded("step-end-maintenance" if is_cluster_wide else "pcmk-repair-inherited")
 
 
 def _is_lost(node: str, context: ResourceContext) -> bool:

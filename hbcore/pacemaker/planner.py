@@ -29,7 +29,7 @@ from hbcore.api.schema.actions import CONSENT_LEVEL, NAME_LEVEL, UNDO_VERB, Acti
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
-from hbcore.messages.coded_text import coded
+from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.messages.time_format import format_duration
 from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange, is_restored, list_changes
 from hbcore.pacemaker import hazards, tools, undo
@@ -44,6 +44,7 @@ from hbcore.pacemaker.redundancy import can_fence
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import (
     collect_stop_causes,
+    find_cluster_blocker,
     find_placement_blocker,
     find_score_blocker,
     strip_clone_suffix,
@@ -108,7 +109,7 @@ def build_command(action: Action, now: Observation) -> CrmCommand:
     member = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
     cleanup = ["crm_resource", "--cleanup", "--resource", member] if has_failures(action, now) else []
     status = now.find_group(group)
-    force = ("--force",) if status is not None and _is_at_destination(action, status) else ()  # only sets the pin
+    force = ("--force",) if status is not None and is_at_destination(action, status) else ()  # only sets the pin
     fence = "--fence" if now.snapshot.get_property("stonith-action") == "off" else "--reboot"
 
     def set_meta(name: str, value: str) -> CrmCommand:
@@ -218,7 +219,7 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     if action.verb == "takeover":
         return await _plan_takeover(action, plan, now)
     group = now.find_group(action.group)
-    is_in_place = group is not None and _is_at_destination(action, group)
+    is_in_place = group is not None and is_at_destination(action, group)
     in_place = make_message("pcmk-already-running", group=action.group, node=action.node)
     if group is not None and is_in_place and not _needs_pin(action, group, status):
         return CrmCommandPlan(_mark_unchanged(plan, in_place), command)
@@ -258,7 +259,7 @@ async def _plan_takeover(action: Action, plan: ActionPlan, now: Observation) -> 
         name: replace(action, verb="group-promote" if group.instances else "group-move", group=name)
         for name, group in groups.items()
     }
-    elsewhere = [name for name, move in moves.items() if not _is_at_destination(move, groups[name])]
+    elsewhere = [name for name, move in moves.items() if not is_at_destination(move, groups[name])]
     blocked = {name: refusal for name, move in moves.items() if (refusal := _check_preconditions(move, now))}
     while True:  # each round but the last blocks another group
         moves = {name: move for name, move in moves.items() if name not in blocked}
@@ -270,7 +271,7 @@ async def _plan_takeover(action: Action, plan: ActionPlan, now: Observation) -> 
         command = CrmCommand(edit=partial(_write_pins, moves, now.status.at))
         if not (overruled := await _list_overruled(moves, command, now)):
             break
-        blocked |= {name: _explain_no_arrival(moves[name], now) for name in overruled}
+        blocked |= {name: explain_no_arrival(moves[name], now) for name in overruled}
 
     actions, patch, cib = await _simulate_command(action, command, now)
     effects = list(actions_to_effects(actions, map_resources_to_groups(now.status)))
@@ -403,7 +404,7 @@ async def _simulate_command(
             if not _will_arrive(move, actions, now) and not _will_arrive(
                 move, (await run_scheduler("--xml-file", str(after)))[1] or (), now
             ):
-                raise ControlError.from_message(_explain_no_arrival(move, now))
+                raise ControlError.from_message(explain_no_arrival(move, now))
         if (changed := tools.parse_xml(after.read_text())) is None:
             raise ControlError("pcmk-unreadable")
     if not command.preview_only:
@@ -435,7 +436,7 @@ async def copy_cib(folder: Path, edit: Callable[[Element], None] | None) -> tupl
 def _will_arrive(action: Action, actions: Iterable[Element], now: Observation) -> bool:
     """False if a move or promotion would leave only its constraint, which could take effect at any later time."""
     group = now.find_group(action.group)
-    if action.verb not in ("group-move", "group-promote") or group is None or _is_at_destination(action, group):
+    if action.verb not in ("group-move", "group-promote") or group is None or is_at_destination(action, group):
         return True
     members = set(map(get_resource_id, group.resources))
     return (action.verb == "group-move" and group.target_state == "stopped") or any(
@@ -452,7 +453,7 @@ def _get_destination(item: Element) -> str:
     return "" if item.get("action") == "stop" else item.get("dest", item.get("source", item.get("node", "")))
 
 
-def _explain_no_arrival(action: Action, now: Observation) -> Message:
+def explain_no_arrival(action: Action, now: Observation) -> Message:
     group = now.find_group(action.group)
     node = action.node or ""
     assert group is not None, "only the move of a known group can fail to arrive"
@@ -521,12 +522,12 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
         return None
     if now.is_unmanaged(group) and action.verb in ("group-move", "group-promote", "group-restart"):
         return make_message("pcmk-refused-unmanaged", group=group.name)
-    if action.verb == "group-restart" and (refusal := _check_restart(action, group, now.status)) is not None:
+    if action.verb == "group-restart" and (refusal := _check_restart(action, group, now)) is not None:
         return refusal
     instance = next((item for item in group.placements if item.node == action.node), None)
     if action.verb == "group-move" and instance is not None and instance.role == "unpromoted":
         return make_message("pcmk-move-replica", group=group.name, node=action.node)
-    if action.verb != "group-promote" or _is_at_destination(action, group):
+    if action.verb != "group-promote" or is_at_destination(action, group):
         return None
     if not group.promoted_max:
         return make_message("tui-blocked-not-promotable", group=group.name)
@@ -537,11 +538,13 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
     return None
 
 
-def _check_restart(action: Action, group: GroupStatus, status: ClusterStatus) -> Message | None:
-    """Refuse a restart whose stop cannot finish. crm_resource would keep the resource disabled while it waits."""
+def _check_restart(action: Action, group: GroupStatus, now: Observation) -> Message | None:
+    """Refuse a restart that cannot finish. crm_resource would wait for its timeout while the resource is down."""
+    if (blocker := find_cluster_blocker(now.snapshot)) is not None:
+        return Message(code=blocker.code, text=add_remedy(blocker.coded))
     nodes = {item.node for item in select_resources(action, group) if item.node}
     lost_states = ("unknown", "unclean", "fencing")
-    if lost := [node.name for node in status.nodes if node.name in nodes and node.state in lost_states]:
+    if lost := [node.name for node in now.status.nodes if node.name in nodes and node.state in lost_states]:
         return make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(lost))
     return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 
@@ -575,7 +578,7 @@ def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:
         yield make_message("pcmk-constraint-stays", group=group.name)
 
 
-def _is_at_destination(action: Action, group: GroupStatus) -> bool:
+def is_at_destination(action: Action, group: GroupStatus) -> bool:
     """True if a move or promotion names a node on which the group already has that role."""
     if action.verb == "group-promote":
         return action.node in group.primaries

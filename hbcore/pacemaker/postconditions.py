@@ -18,6 +18,7 @@ from hbcore.api.schema.actions import UNDO_VERB, Action, PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import GroupStatus, ResourceStatus
 from hbcore.api.undo_id import decode_record
+from hbcore.messages.coded_text import add_remedy
 from hbcore.model.undo import SettingKind
 from hbcore.pacemaker import history, undo
 from hbcore.pacemaker.cib import meta
@@ -39,7 +40,7 @@ class ActionGoal(Struct, frozen=True):
     Attributes:
         running: The groups that must run afterward, unless an operator has stopped them.
         active: The resources that the action names and that ran when it was planned.
-        known_records: The fencing history and the operations of those resources at that time.
+        known_records: The fencing history, the failed operations and all operations of those resources at that time.
         moves: The moves and promotions of which a takeover consists.
     """
 
@@ -69,7 +70,7 @@ def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEf
     active = frozenset(
         get_resource_id(item) for item in (select_resources(action, target) if target else ()) if item.node
     )
-    operations = (op for op in before.operations if strip_clone_suffix(op.resource) in active)
+    operations = (op for op in before.operations if op.outcome == "failed" or strip_clone_suffix(op.resource) in active)
     records = frozenset[history.FenceRecord | history.OperationRecord](
         (*history.parse_fence_history(before.snapshot.mon), *operations)
     )
@@ -113,7 +114,7 @@ def _check_running(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 def _describe_state(group: GroupStatus) -> Message:
     reasons = group.all_reasons
-    reason = reasons[0].coded if reasons else ""
+    reason = add_remedy(reasons[0].coded) if reasons else ""
     return make_message("pcmk-result", group=group.name, state=get_worst_state(group), reason=reason)
 
 

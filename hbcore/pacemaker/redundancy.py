@@ -12,12 +12,24 @@ from msgspec.structs import replace
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import FenceDeviceStatus, GroupStatus, ResourceStatus
-from hbcore.messages.coded_text import coded, join_reasons
+from hbcore.messages.coded_text import coded, join_reasons, ref_of
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true, match_names
 from hbcore.pacemaker.group_status import STONITH_PREFIX, ResourceContext, get_resource_id
 from hbcore.pacemaker.quorum import build_quorum, forecast_quorum
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses, find_placement_blocker, find_score_blocker
+
+_REPAIRS = {  # by the reason why a node is not eligible
+    "pcmk-ineligible-standby": "pcmk-repair-online",
+    "pcmk-ineligible-maintenance": "remedy-pcmk-result-node-maintenance",
+    "pcmk-ineligible-failed": "remedy-alarm-failed-earlier",
+    "pcmk-ineligible-no-score": "pcmk-repair-replica",
+    "pcmk-ineligible-negative-score": "pcmk-repair-replica",
+    "pcmk-ineligible-promotion-banned": "pcmk-repair-constraint",
+    "pcmk-ineligible-banned": "pcmk-repair-constraint",
+    "pcmk-ineligible-banned-until": "pcmk-repair-constraint",
+    "pcmk-ineligible-no-location": "pcmk-repair-constraint",
+}
 
 
 def assess_failover(group: GroupStatus, snapshot: PacemakerSnapshot, context: ResourceContext) -> GroupStatus:
@@ -46,9 +58,22 @@ def assess_failover(group: GroupStatus, snapshot: PacemakerSnapshot, context: Re
             return replace(group, takeover="manual")
         blockers = [find_placement_blocker(causes, names, node, promoted=False) for node in others]
     if all(blockers):
-        blocker = make_message("pcmk-failover-blocked", group=group.name, reasons=join_reasons(blockers))
+        repair = _advise_on_blockers(group.name, blockers)
+        blocker = make_message("pcmk-failover-blocked", group=group.name, reasons=join_reasons(blockers), repair=repair)
         return replace(group, failover_blocker=blocker)
     return replace(group, failover_blocker=_check_quorum(group.name, group.node, snapshot))
+
+
+def _advise_on_blockers(group: str, blockers: Sequence[str]) -> str:
+    """Return the easiest step that would make one of the other nodes eligible. Each blocker is about one node."""
+    references = [ref for ref in map(ref_of, blockers) if ref is not None]
+    if any(str(ref["args"].get("id", "")).startswith(BAN_ID_PREFIX) for ref in references):
+        return coded("pcmk-repair-unpin", group=group)
+    nodes = {ref["code"]: ref["args"].get("node", "") for ref in references}
+    for code, step in _REPAIRS.items():
+        if code in nodes:
+            return coded(step, group=group, node=nodes[code])
+    return coded("step-check-node", node=", ".join(map(str, nodes.values())))
 
 
 def _is_excluded(causes: StopCauses, names: Sequence[str], node: str) -> bool:

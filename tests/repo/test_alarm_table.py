@@ -5,11 +5,15 @@ from __future__ import annotations
 import ast
 import re
 
-from hbcore.api.analysis.alarms import ALARMS, CAUSES
+from msgspec.structs import replace
+
+from hbcore.api.analysis.alarms import ALARMS, CAUSES, make_alarm
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.engine.policy import maintenance
 from hbcore.messages import CATALOG
 from hbcore.messages.coded_text import coded, find_remedy
 from tests.support.paths import ROOT
+from tests.support.tui.memory_cluster import healthy_status
 
 # Messages with the prefix of an alarm that are not the code of one.
 OTHER_TEXTS = {"alarm-acknowledged", "alarm-acknowledged-by", "alarm-conflicting-states", "alarm-migration-committed"}
@@ -53,6 +57,7 @@ def test_every_remedy_can_be_formatted_from_its_alarm() -> None:
         "alarm-data-disk-full": {"repair"},
         "alarm-start-slow": {"group"},
         "group-blocked": {"group"},
+        **{code: {"repair"} for code in ("failover-unmanaged", "pcmk-failover-blocked", "pcmk-group-unmanaged")},
         "pcmk-alarm-monitor-disabled": {"group"},
     }
     for code in (code.removeprefix("remedy-") for code in CATALOG if code.startswith("remedy-")):
@@ -60,3 +65,12 @@ def test_every_remedy_can_be_formatted_from_its_alarm() -> None:
         if code.startswith("why-"):
             names |= {"group", "node", "peer", "repair"}
         assert find_remedy(coded(code, **dict.fromkeys(names, "x"))), code
+
+
+def test_next_step_is_advice_and_never_the_problem_itself() -> None:
+    status = healthy_status()
+    for code in ALARMS.keys() & CATALOG.keys():
+        args = dict.fromkeys(re.findall(r"{(\w+)}", CATALOG[code]), "1")
+        alarm = make_alarm(code, coded(code, **args), 1.0, status.groups[0].name)
+        for incident in list_incidents(replace(status, alarms=[alarm])):
+            assert incident.action.text.code.startswith(("step-", "remedy-")), incident.action

@@ -42,7 +42,7 @@ from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
-from hbcore.messages.coded_text import coded
+from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import Address, Problem, Resource
 from hbcore.model.undo import list_changes
 from hbcore.pacemaker import fence_agents, hazards, patches, planner, snapshot, tools, undo
@@ -51,6 +51,7 @@ from hbcore.pacemaker.cib import attributes, groups, meta, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.events import extract_events
 from hbcore.pacemaker.group_status import get_resource_id
+from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.quorum import is_isolated
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -93,6 +94,7 @@ class CibChange(Struct, frozen=True):
         undo_id: The ID that undoes it; "" if there is none.
         deletes: The groups of which no resource remains.
         hazard: See `DraftResult.hazard`.
+        operations: The operations that were on record when it was planned.
     """
 
     group: str
@@ -107,6 +109,7 @@ class CibChange(Struct, frozen=True):
     undo_id: str = ""
     deletes: Sequence[str] = ()
     hazard: Hazard | None = None
+    operations: Sequence[OperationRecord] = ()
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -184,7 +187,7 @@ async def _apply_change(
     on_progress(make_message("pcmk-awaiting-transition"))
     try:
         settled = await (await PacemakerBackend.create()).wait_for_config_change(
-            group, change.effects, SETTLE_TIMEOUT_S
+            group, change.effects, SETTLE_TIMEOUT_S, change.operations
         )
     except ControlError as error:
         return replace(result, refusal=error.message)
@@ -250,7 +253,8 @@ async def _build_change(edit: CibEdit) -> CibChange:
     blocker = find_cluster_blocker(new_state)
     is_relevant = blocker is not None and (bool(group) or blocker != find_cluster_blocker(state))
     if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
-        findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=group))
+        location = group or attributes.SettingScope().title
+        findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=location))
 
     group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
     effects = [*planner.actions_to_effects(actions, group_by_resource)]
@@ -268,7 +272,19 @@ async def _build_change(edit: CibEdit) -> CibChange:
     deletes = _list_removed_groups(before, after)
     hazard = hazards.find_change_hazard(now, new_state, effects)
     return CibChange(
-        group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id, deletes, hazard
+        group,
+        patch,
+        redacted,
+        digest,
+        effects,
+        findings,
+        to_stop,
+        status.node,
+        new_addresses,
+        undo_id,
+        deletes,
+        hazard,
+        now.operations,
     )
 
 
@@ -607,6 +623,6 @@ async def _find_stop_blocker(names: Sequence[str]) -> str:
         resource for group in affected_groups for resource in group.resources if resource.state in ("blocked", "failed")
     ]
     reasons = [reason.coded for resource in failed for reason in resource.reasons] or [
-        reason.coded for group in affected_groups for reason in group.reasons
+        add_remedy(reason.coded) for group in affected_groups for reason in group.reasons
     ]
     return reasons[0] if reasons else ""

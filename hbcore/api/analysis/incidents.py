@@ -22,6 +22,7 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.alarms import (
     ALARMS,
     CAUSES,
+    GROUP_DOWN,
     GROUP_OWNER_LOST,
     INCOMPATIBLE_VERSION,
     KEY_MISMATCHES,
@@ -799,8 +800,14 @@ class _Narrator:
         return group is not None and group.maintenance != "off"
 
     def _advise_on_prerequisite(self, story: _Story, action: NextAction) -> NextAction | None:
-        """Return what must be done first, if the cluster would refuse the action's command now."""
+        """Return what must be done first, if the action's command would be refused or have no effect now."""
         is_change = story.kind == "change-incomplete"
+        for group in (self._cluster.groups[item.group] for item in self._findings if item.code == GROUP_DOWN):
+            for reason in group.reasons:  # neither a cleanup nor a repair would start an unmanaged group
+                if reason.code == "pcmk-group-unmanaged" and (remedy := find_remedy(reason.coded)):
+                    return (
+                        None if story.kind == "maintenance" else NextAction(text=_to_message(remedy), group=group.name)
+                    )
         if not self._status.quorum.quorate and (is_change or action.text.code in _STEPS_THAT_NEED_QUORUM):
             absent = [node for node in self._cluster.nodes if node not in self._cluster.reachable]
             return self._advise("restore-nodes", node=", ".join(absent) or "-")
@@ -838,6 +845,8 @@ class _Narrator:
         for finding in self._findings:
             if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
                 continue
+            if finding.kind.follows == "redundancy" and finding.kind.cause != self._findings[0].kind.cause:
+                continue  # it ends with its cause
             is_foreign = finding.reporter != self._status.node  # its advice works only on the node that gives it
             if finding.code in _DEFERRED_TAKEOVERS and (may_be_served or is_foreign):
                 continue
@@ -1242,8 +1251,11 @@ class _Narrator:
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
         text = coded(f"step-{cause.step}", **args) if cause.step else find_remedy(lead.problem.coded)
+        if not text:  # the problem itself is among the details, and is no advice
+            command = command or _choose_diagnostic_command(cause, group)
+            text = coded("step-diagnose", command=command)
         return NextAction(
-            text=_to_message(text or lead.problem.coded),  # a problem without a remedy quotes an error that has one
+            text=_to_message(text),
             command=command,
             action=action,
             view=cause.view,
@@ -1290,6 +1302,12 @@ class _Narrator:
         link = diagnosed.subject if diagnosed is not None else lead.problem.subject
         phrase = _Phrase("incident-link", {"link": [link], "node": nodes or _list_named_nodes(lead)})
         return _Story("link", phrase, cause.impact, action, nodes)
+
+
+def _choose_diagnostic_command(cause: Cause, group: GroupStatus | None) -> str:
+    if group is not None:
+        return shlex.join(["hbctl", "group", "show", group.display_name])
+    return "hbctl link list" if cause.view == "links" else "hbctl events"
 
 
 def _list_named_nodes(finding: _Finding) -> list[str]:

@@ -188,6 +188,7 @@ MESSAGES: dict[str, str] = {
     "step-rename-host": "Rename one of the hosts with `hostnamectl set-hostname`, then restart hbcored on it",
     "step-end-maintenance": "When the work is done, end the maintenance with `hbctl maintenance off`",
     "step-ask-peer": "Run `hbctl status` on {node} for the details",
+    "step-diagnose": "Fix the cause that the details name. To learn more, run `{command}`",
     "step-wait": "Wait a moment. If it lasts, read the events",
     "step-with-command": "{step}: `{command}`",
     "step-after-maintenance": "{step}. Commands for the group work only after its maintenance",

@@ -216,6 +216,9 @@ MESSAGES: dict[str, str] = {
     "pcmk-result-no-constraint": "The location constraint of {group} for {node} is not in effect.",
     "pcmk-result-constraint": "{group} still has a location constraint from a move or ban for {node}.",
     "pcmk-result-failures": "{name} still has failures on record, or has failed again.",
+    "pcmk-result-failed": "{resource}: {task} failed on {node}: {reason}. Fix the cause, then run: hbctl resource "
+    "cleanup {resource}",
+    "pcmk-result-node-maintenance": "{node} is in maintenance, so Pacemaker leaves its resources alone",
     "pcmk-result-not-restarted": "Not restarted: {names}.",
     "pcmk-pin-removed": "The pin of {group} to {node} was removed, so that it cannot take effect later.",
     "pcmk-pin-mandatory": "The pin of {group} keeps the score INFINITY, so Pacemaker returns it to {node} whenever "

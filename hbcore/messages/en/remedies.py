@@ -90,8 +90,29 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-migration": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`, or add "
     "--rollback",
     "remedy-alarm-migration-committed": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`",
-    "remedy-pcmk-why-no-device": "Configure a fence device, or disable fencing (only for tests without shared data): "
-    "`crm_attribute --name stonith-enabled --update false`. From Pacemaker 3.0.2 on, the name is fencing-enabled",
+    "remedy-pcmk-why-no-device": "Add a fence device with `hbctl group add stonith:AGENT::pcmk_host_list=NODE`. Only "
+    "for tests without shared data, disable fencing: `hbctl config set stonith-enabled false`. From Pacemaker 3.0.2 "
+    "on, the name is fencing-enabled",
+    "remedy-pcmk-why-stop-all": "To start them again, run `hbctl config set stop-all-resources false`",
+    "remedy-pcmk-why-maintenance": "When the work is done, end the maintenance with `hbctl maintenance off`",
+    # Failover. With Pacemaker, {repair} is one of the messages "pcmk-repair-..." or another step.
+    "remedy-failover-no-standby": "Make another node ready for {group}. Run `hbctl status` there to see what it lacks",
+    "remedy-failover-no-votes": "Bring back the nodes that are missing, or add a vote: a node, a witness or a quorum "
+    "device",
+    "remedy-failover-unmanaged": "{repair}",
+    "remedy-pcmk-failover-blocked": "{repair}",
+    "remedy-pcmk-group-unmanaged": "{repair}",
+    "remedy-pcmk-result-node-maintenance": "When the work is done, run `hbctl maintenance off --node {node}`",
+    "remedy-pcmk-why-orphan": "Wait for Pacemaker to stop {name}. If that lasts, stop it by hand, then run "
+    "`crm_resource --refresh`",
+    "pcmk-repair-unpin": "Lift the ban with `hbctl group unpin {group}`",
+    "pcmk-repair-online": "When the work is done, run `hbctl online {node}`",
+    "pcmk-repair-replica": "Repair the replica on {node}, so that its agent gives it a promotion score",
+    "pcmk-repair-constraint": "Find out why the constraints keep {group} off {node}: `hbctl constraint list`",
+    "pcmk-repair-manage": "When the work is done, run `pcs resource manage {group}` or `crm resource manage {group}`",
+    "pcmk-repair-group-maintenance": "When the work is done, run `hbctl maintenance off --group {group}`",
+    "pcmk-repair-inherited": "Remove the default or rule that leaves it unmanaged, or end its node's maintenance. "
+    "`hbctl config show` lists the settings",
     # Groups
     "remedy-alarm-disk-in-use": "Run `hbctl group stop {group}`, release the disk on {node}, and check the file "
     "system before you start the group",

@@ -54,7 +54,7 @@ def list_backend_problems() -> list[str]:
 
 def wait_for_change(group: str, *effects: PlannedEffect, timeout_s: float = 120.0) -> SettleResult:
     async def wait() -> SettleResult:
-        return await (await PacemakerBackend.create()).wait_for_config_change(group, effects, timeout_s)
+        return await (await PacemakerBackend.create()).wait_for_config_change(group, effects, timeout_s, ())
 
     return asyncio.run(wait())
 
@@ -135,7 +135,6 @@ def test_shared_and_inherited_monitors_are_checked(c: SteppedCluster, shared: st
         ('"10s"', '"P1DT1M"', set()),
         ('"10s"', '"P1D"', {"app", "dbs"}),
         ('"11s"', '"PT10S"', {"dbs"}),
-        ('"10s"', '"+5"', {"app", "dbs"}),
         ('"10s"', '"10\u017f"', {"app", "dbs"}),  # a letter that matches "s" if case is ignored
         ('"10s"', '"PT0.5S"', {"app", "dbs"}),
         ('"10s"', '"PT"', {"app", "dbs"}),
@@ -155,6 +154,12 @@ def test_monitor_that_the_scheduler_ignores_is_missing(
                 unmonitored.add(group)
     assert unmonitored == expected
     assert {alarm.subject for alarm in c.read_status().alarms if alarm.code == "pcmk-monitor-missing"} == expected
+
+
+def test_monitor_whose_interval_has_a_sign_counts_as_missing_with_every_release(c: SteppedCluster) -> None:
+    """Pacemaker 2.1.5 ignores it, and 3.0.3 runs it."""
+    c.start(APP.replace('"10s"', '"+5"'))
+    assert list_problems(c) == {"pcmk-monitor-missing": "warning"}
 
 
 def test_template_monitor_is_not_merged_with_shared_operations(c: SteppedCluster) -> None:
