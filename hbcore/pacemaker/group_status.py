@@ -253,12 +253,24 @@ def _build_members(item: Element, parents: list[str], context: ResourceContext, 
     predecessor = ""
     is_disabled = False
     for element in item.iter("resource"):
+        if item.tag == "replica":
+            predecessor = _find_bundle_predecessor(item, element, context)
         member = _build_resource(element, parents, context, host, predecessor)
         is_disabled = _is_disabled(element) or (is_group and is_disabled)
         members.append(replace(member, disabled=is_disabled and not member.node))
         if is_group and not member.node:
             predecessor = predecessor or member.name
     return members
+
+
+def _find_bundle_predecessor(replica: Element, member: Element, context: ResourceContext) -> str:
+    """Return the first stopped resource of a bundle's replica that must start before `member`, or "".
+
+    The order is the address, the container, the connection to it, and last the resource inside, which alone is in the
+    CIB. crm_mon lists that one second.
+    """
+    ordered = sorted(replica, key=lambda item: strip_clone_suffix(item.get("id", "")) in context.definitions)
+    return next((item.get("id", "") for item in ordered[: ordered.index(member)] if not _get_node(item)), "")
 
 
 def _list_preferred_nodes(locations: Sequence[LocationConstraint]) -> list[str]:
@@ -589,8 +601,8 @@ def _derive_state(item: Element, running: bool, fail_count: int) -> GroupState:
 def _format_detail(parameters: Mapping[str, str]) -> str:
     """Return the value that best identifies a resource, with embedded passwords masked; "" if none is known to."""
     public = {name: value for name, value in parameters.items() if value and not is_secret(f"{name}=")}
-    names = public if len(public) == 1 else DETAIL_PARAMETERS
-    return mask_secrets(next((public[name] for name in names if name in public), ""))[:MAX_DETAIL_CHARS]
+    sole = "".join(f"{name}={value}" for name, value in public.items()) if len(public) == 1 else ""
+    return mask_secrets(next((public[name] for name in DETAIL_PARAMETERS if name in public), sole))[:MAX_DETAIL_CHARS]
 
 
 def _get_address(agent: str, parameters: Mapping[str, str]) -> str:

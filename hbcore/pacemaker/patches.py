@@ -13,7 +13,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from hbcore.api.errors import make_message
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import parse_int
@@ -29,10 +29,17 @@ async def make_patch(before: Path, after: Path) -> str:
     """Return the XML patch that turns the configuration in the CIB file `before` into that in `after`.
 
     It is "" if the files are equal. Changes of the status section and of the version itself are left out.
+
+    Raises:
+        ControlError: crm_diff has failed, or has answered in the format of Pacemaker 1.1. Neither means "no change".
     """
     result = await tools.run("crm_diff", "--original", str(before), "--new", str(after))
-    if (diff := tools.parse_xml(result.stdout)) is None:
+    if not result.exit_code and not result.stdout.strip():
         return ""
+    if (diff := tools.parse_xml(result.stdout)) is None:
+        raise ControlError.from_message(tools.describe_refusal(result))
+    if diff.get("format") != "2":
+        raise ControlError("pcmk-old-feature-set")
     for change in diff.findall("change"):
         if (path := change.get("path", "")) == "/cib" or path.startswith("/cib/status"):
             diff.remove(change)

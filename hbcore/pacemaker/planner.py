@@ -540,12 +540,12 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
 
 def _check_restart(action: Action, group: GroupStatus, now: Observation) -> Message | None:
     """Refuse a restart that cannot finish. crm_resource would wait for its timeout while the resource is down."""
-    if (blocker := find_cluster_blocker(now.snapshot)) is not None:
-        return Message(code=blocker.code, text=add_remedy(blocker.coded))
     nodes = {item.node for item in select_resources(action, group) if item.node}
     lost_states = ("unknown", "unclean", "fencing")
     if lost := [node.name for node in now.status.nodes if node.name in nodes and node.state in lost_states]:
         return make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(lost))
+    if (blocker := find_cluster_blocker(now.snapshot)) is not None:
+        return Message(code=blocker.code, text=add_remedy(blocker.coded))
     return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 
 

@@ -161,7 +161,8 @@ def _build_node(
     name = item.get("name", "")
     flags = context.node_flags[name]
     # A guest or remote node is never `expected_up`. It fails with its container or its connection.
-    has_failed = item.get("type") == "remote" and not context.failed.isdisjoint((name, item.get("id_as_resource")))
+    guest = item.get("id_as_resource", "")
+    has_failed = item.get("type") == "remote" and not context.failed.isdisjoint((name, guest))
     states: tuple[tuple[bool, NodeState, str], ...] = (
         (fence_states.get(name) == "pending", "fencing", "pcmk-node-fencing"),
         ("unclean" in flags, "unclean", "pcmk-node-unclean"),
@@ -169,6 +170,7 @@ def _build_node(
         ("pending" in flags, "joining", ""),
         ("online" not in flags and "expected_up" in flags, "offline", ""),
         ("online" not in flags and has_failed and name not in fence_states, "offline", "pcmk-node-failed"),
+        ("online" not in flags and bool(guest) and name not in fence_states, "offline", "pcmk-node-guest-stopped"),
         ("online" not in flags, "offline", "pcmk-node-fenced" if name in fence_states else "pcmk-node-left"),
         ("maintenance" in flags, "maintenance", "pcmk-node-maintenance"),
         ("standby_onfail" in flags, "standby", "pcmk-node-on-fail"),
@@ -192,7 +194,7 @@ def _build_node(
         name=name,
         state=state,
         contact=contact,
-        reasons=[make_message(reason_code, node=name)] if reason_code else [],
+        reasons=[make_message(reason_code, node=name, resource=guest)] if reason_code else [],
         failures=sum(bool(by_node.get(name)) for by_node in context.fail_counts.values()),
         addresses=addresses,
         attributes=_mask_attributes(context.node_attributes[name]),

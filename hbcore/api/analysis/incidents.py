@@ -1205,10 +1205,25 @@ class _Narrator:
         action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
         if kind == "node-stopped" and (mismatch := self._find_key_mismatch(lead.problem.subject)):
             action = self._advise("on-node", view="links", node=self._status.node, reason=mismatch)
+        if self._status.is_pacemaker and lead.problem.subject in self._cluster.nodes:
+            action = self._advise_on_pacemaker_node(lead) or action
         impact = cause.impact
         if lead.code == "split-brain-non-exclusive":
             impact = "clients"  # such a group has no data to corrupt
         return _Story(kind, _Phrase(f"incident-{kind}", names), impact, action, nodes)
+
+    def _advise_on_pacemaker_node(self, lead: _Finding) -> NextAction | None:
+        """Return the advice for a guest node, which has no cluster software to start, or for a node's maintenance.
+
+        Pacemaker keeps that apart from the cluster's maintenance, so `hbctl maintenance off` would not end it.
+        """
+        node = self._cluster.nodes[lead.problem.subject]
+        if lead.code == "health-maintenance" and "pcmk-why-maintenance" not in self._codes:
+            action = Action(verb="maintenance-off", node=node.name)
+            return self._advise("end-node-maintenance", action=action, node=node.name)
+        reasons = node.reasons if lead.code == "health-node" else []
+        remedy = next(filter(None, (find_remedy(reason.coded) for reason in reasons)), "")
+        return NextAction(text=_to_message(remedy), node=node.name) if remedy else None
 
     def _find_key_mismatch(self, node: str) -> str:
         """Return the message that says that heartbeats on a link to the node fail authentication, or ""."""

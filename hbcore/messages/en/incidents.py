@@ -187,6 +187,7 @@ MESSAGES: dict[str, str] = {
     "step-lift-ban": "Lift the ban on {node} to restore {group}",
     "step-rename-host": "Rename one of the hosts with `hostnamectl set-hostname`, then restart hbcored on it",
     "step-end-maintenance": "When the work is done, end the maintenance with `hbctl maintenance off`",
+    "step-end-node-maintenance": "When the work on {node} is done, end its maintenance",
     "step-ask-peer": "Run `hbctl status` on {node} for the details",
     "step-diagnose": "Fix the cause that the details name. To learn more, run `{command}`",
     "step-wait": "Wait a moment. If it lasts, read the events",

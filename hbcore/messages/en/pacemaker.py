@@ -32,8 +32,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-silent": "Corosync has lost every link to {node}, and Pacemaker has not reacted yet.",
     "pcmk-why-unclean": "May still be running on {node}, which is unreachable. It starts elsewhere only after {node} "
     "is fenced.",
-    "pcmk-why-unknown": "Nothing is known to block it, so it should start within seconds. If not, check the "
-    "scheduler's scores: crm_simulate --live-check --show-scores",
+    "pcmk-why-unknown": "The reason is not known. If it does not start soon, check the scheduler's scores: "
+    "crm_simulate --live-check --show-scores",
     "pcmk-why-multiple-active": "Active on several nodes at once: {nodes}. Check its data for corruption first.",
     "pcmk-why-orphan": "{name} was removed from the configuration but is still running.",
     "pcmk-why-blocked": "Blocked until an operator intervenes: {reason}. Fix the cause, then run: hbctl resource "
@@ -63,6 +63,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-fenced": "Fenced.",
     "pcmk-node-left": "Cluster services were stopped cleanly.",
     "pcmk-node-failed": "The resource that runs this node, or connects to it, has failed.",
+    "pcmk-node-guest-stopped": "The resource {resource}, which runs this node, is stopped.",
     "pcmk-node-maintenance": "The cluster does not start, stop or recover its resources.",
     "pcmk-node-on-fail": "A resource with on-fail=standby failed on it.",
     "pcmk-node-health": "Node health is red, so the cluster may keep resources off it.",
@@ -198,6 +199,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-not-running": "{name} is not running, so it cannot be restarted.",
     "pcmk-old-schema": "The configuration uses the schema {schema}, which lacks the role Promoted. Upgrade it first: "
     "cibadmin --upgrade --force",
+    "pcmk-old-feature-set": "The configuration has no crm_feature_set, or one of Pacemaker 1.1, and cannot be patched. "
+    "Wait until the cluster has a designated controller (DC) with Pacemaker 2.1 or later.",
     "pcmk-disable-instance": "{name} is one instance of a clone. To stop only that one: hbctl group ban {group} NODE",
     # Postconditions
     "pcmk-result-unclean": "{group} was last seen on {nodes}, which is unreachable and has not been fenced.",

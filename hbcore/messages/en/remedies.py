@@ -50,6 +50,7 @@ MESSAGES: dict[str, str] = {
     "fence confirm {node}`",
     # Nodes
     "remedy-alarm-unmanaged": "Start hbcored on {node}",
+    "remedy-pcmk-node-guest-stopped": "Start {resource}. `hbctl resource list` shows why it is stopped",
     "remedy-pcmk-not-responding": "Run `systemctl status pacemaker corosync` on {node}",
     "remedy-alarm-forced-quorum": "Restore the offline nodes, or replace them with `hbctl node replace`",
     "remedy-record-unwritable": "Make the directory for the records writable ({error})",

@@ -16,7 +16,7 @@ from hbcore.api.schema.base import ActorInfo
 from hbcore.pacemaker.backend import PacemakerBackend
 from tests.support.cluster.queries import until
 from tests.support.pacemaker.file_cluster import FileCluster, SteppedCluster, get_refusal, list_codes
-from tests.support.pacemaker.samples import APP, PREFERS_A, meta
+from tests.support.pacemaker.samples import APP, PREFERS_A, meta, primitive
 
 pytestmark = pytest.mark.needs("crm_mon", "crm_simulate")
 ENABLE_FENCING = "crm_attribute --name stonith-enabled --update true"
@@ -143,3 +143,19 @@ def test_failed_group_must_be_managed_before_a_cleanup_can_start_it(c: SteppedCl
     c.run(UNMANAGE)
     c.transition("--op-inject web_monitor_10000@a=7")
     assert "pcs resource manage app" in get_next_step(c)
+
+
+def test_next_step_ends_the_maintenance_of_the_node_not_that_of_the_cluster(c: SteppedCluster) -> None:
+    c.run("crm_attribute --type nodes --node b --name maintenance --update true")
+    (incident,) = list_incidents(c.read_status())
+    assert incident.action.action == Action(verb="maintenance-off", node="b")
+
+
+def test_bundle_whose_address_fails_blames_neither_its_other_parts_nor_its_guest_node(c: SteppedCluster) -> None:
+    network = '<network ip-range-start="192.0.2.1" control-port="3121"/>'
+    c.write("a", "", f'<bundle id="box"><podman image="web"/>{network}{primitive("web")}</bundle>', "")
+    c.transition("--op-fail box-ip-192.0.2.1_start_0@a=6")
+    c.transition()
+    reasons = [item.reasons[0].text for item in c.read_group("box").resources[1:]]
+    assert reasons == ["Starts after box-ip-192.0.2.1, which is not running."] * 3
+    assert list_incidents(c.read_status())[-1].action.text.text.startswith("Start box-podman-0.")

@@ -56,7 +56,7 @@ def test_detail_does_not_depend_on_the_order_of_the_parameters(tmp_path: Path, m
     template = '<primitive id="{}" class="ocf" provider="heartbeat" type="Dummy">{}</primitive>'
     sets = [parameters("a", fstype="xfs", device="/dev/sdb"), parameters("b", x="1", y="2"), parameters("c", x="1")]
     c.start("".join(template.format(f"r{number}", item) for number, item in enumerate(sets)))
-    assert [group.resources[0].detail for group in c.read_status().groups] == ["/dev/sdb", "", "1"]
+    assert [group.resources[0].detail for group in c.read_status().groups] == ["/dev/sdb", "", "x=1"]
 
 
 def test_edit_changes_the_set_that_takes_precedence() -> None:

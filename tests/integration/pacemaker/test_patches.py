@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.schema.actions import Action
 from hbcore.pacemaker import patches, planner
 from hbcore.pacemaker.cib import attributes
-from tests.support.pacemaker.file_cluster import CibFile, parse_xml
+from tests.support.pacemaker.file_cluster import CibFile, SteppedCluster, parse_xml
 
-pytestmark = pytest.mark.needs("crm_mon")
+pytestmark = pytest.mark.needs("crm_mon", "crm_simulate")
 UPDATE_STATUS = "crm_attribute --type status --node a --name load --update 1"
 CHANGE_CONFIGURATION = "crm_attribute --name no-quorum-policy --update ignore"
 
@@ -55,3 +56,13 @@ async def test_only_a_change_of_the_configuration_invalidates_a_patch(
     if refusal is None:  # Pacemaker 2.1 would accept a patch without one of these fields, but 3.0.2 does not
         versions = parse_xml(sent.read_text()).findall("version/*")
         assert [set(item.keys()) for item in versions] == [{"admin_epoch", "epoch", "num_updates"}] * 2
+
+
+@pytest.mark.parametrize("script", ["echo 'no space left' >&2; exit 74", "echo '<diff><diff-added/></diff>'; exit 1"])
+def test_unusable_difference_is_not_taken_for_no_change(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str
+) -> None:
+    c = SteppedCluster(tmp_path, monkeypatch)
+    c.start("")
+    c.replace_tool("crm_diff", script)
+    assert c.plan(Action(verb="standby", node="a")).refusal is not None

@@ -126,7 +126,7 @@ def test_resource_detail_hides_secrets_and_is_truncated(tmp_path: Path) -> None:
 
     assert detail(passwd="hunter2", device="/dev/sdb1") == "/dev/sdb1"
     assert detail(access_key="hunter2") == ""
-    assert detail(options="username=joe,password=hunter2") == "username=joe,password=****"
+    assert detail(options="username=joe,password=hunter2") == "options=username=joe,password=****"
     assert len(detail(config="x" * 100_000)) == 200
 
 
