@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-system test-all test-newest unit integration sim tui cluster repo stories soak chaos bench kernel61 \
+.PHONY: help venv lint quick test test-system test-all test-newest newer-debian unit integration sim tui cluster repo stories soak chaos bench kernel61 \
 	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm check-tag dist publish installed lint-workflow clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
@@ -42,6 +42,11 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or "--stop-after MINUTES")
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
+	@$(if $(filter-out --fresh,$(ARGS)),,$(MAKE) --no-print-directory newer-debian ARGS=)
+
+newer-debian: ## test with the unpacked Pacemaker and agents of Debian 13 and unstable (root; ARGS="--suite unstable -k word")
+	@scripts/setup test-all
+	@$(BIN)/python -m tests.tools.newer_debian $(ARGS)
 
 test-newest: ## tier 1 on the newest Python from conda-forge, in a clone of the last commit (needs micromamba)
 	@scripts/test-newest
@@ -103,7 +108,7 @@ kernel61: ## test the guard on Debian 12's kernel in an emulated machine; writes
 	@scripts/setup test-all
 	@$(BIN)/python -m tests.tools.kernel61
 
-debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build/measurements/debian13.txt (root; 20 min)
+debian13: ## run the Pacemaker cluster tests with Debian 13's daemons; writes build/measurements/debian13.txt (root; 20 min)
 	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.debian13 $(ARGS)
 

@@ -31,7 +31,7 @@ class ParameterIndex:
             if all(rules.is_match(rule, node_attributes, at) for rule in conditions):
                 for pair in attribute_set.iterfind("nvpair"):
                     source = self._resolve(pair)  # a reference may give the value another name
-                    values.setdefault(pair.get("name") or source.get("name", ""), source.get("value", ""))
+                    values.setdefault(pair.get("name", source.get("name", "")), source.get("value", ""))
         return values
 
     def _iter_sets(self, element: Element | None) -> Iterator[Element]:

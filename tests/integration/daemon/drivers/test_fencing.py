@@ -176,6 +176,23 @@ async def test_stock_agent_has_no_time_limit_of_its_own(bin: Path, options: dict
     assert (await fencing.run_fence_agent(device, "status"))[0] == code
 
 
+@pytest.mark.needs("fence_dummy")
+async def test_stock_agent_turns_the_power_off(bin: Path) -> None:
+    """fence_dummy uses the library that nearly all agents share, and keeps the state of the power in a file."""
+    (bin / "fence_dummy").symlink_to("/usr/sbin/fence_dummy")
+    power = bin / "power"
+    power.write_text("on")
+    device = FenceDevice("node1", "fence_dummy", (("status_file", str(power)),), reboot=False)
+    assert ((await run_fence(device)).error, power.read_text()) == ("", "off")
+
+
+@pytest.mark.needs("fence_ipmilan", "fence_redfish", "fence_scsi")
+async def test_metadata_of_stock_agents_tells_power_from_storage() -> None:
+    for name, is_fabric in (("fence_ipmilan", False), ("fence_redfish", False), ("fence_scsi", True)):
+        metadata = await fencing.fetch_metadata(f"/usr/sbin/{name}")
+        assert f'name="{name}"' in metadata and fencing.declares_fabric_fencing(metadata) is is_fabric
+
+
 async def test_secret_is_read_from_a_private_file_and_redacted_in_errors(bin: Path) -> None:
     write_agent(bin, off='cat "$0.given" >&2; exit 1')
     secret = bin / "secret"
