@@ -35,7 +35,6 @@ class ServiceProfile(NamedTuple):
     Attributes:
         role: "database" for a service that needs storage, "web" for a web server, and "" for any other.
         unit: A regular expression for the names of its units and init scripts, without ".service".
-        agents: The OCF agents that run the same program.
         is_exclusive: Whether two copies at once would do harm.
         data_dir: The directory below which its package keeps the data, or "".
         check: Its health check, by key in hbcore.yaml. It must pass on every working installation.
@@ -46,7 +45,6 @@ class ServiceProfile(NamedTuple):
 
     role: Literal["database", "web", ""]
     unit: str
-    agents: tuple[str, ...] = ()
     is_exclusive: bool = True
     data_dir: str = ""
     check: Mapping[str, str] = {}
@@ -65,7 +63,6 @@ def _define_postgresql(unit: str, pg_isready: str, data_dir: str, log_file: str)
     return ServiceProfile(
         "database",
         unit,
-        agents=("pgsql",),
         data_dir=data_dir,
         check={"run": command, "user": "postgres", **_PATIENT},
         # After the crash of one backend, the server replays its log without exiting.
@@ -79,7 +76,6 @@ def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
     return ServiceProfile(
         "database",
         unit,
-        agents=("mysql",),
         data_dir="/var/lib/mysql",
         check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
         kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
@@ -103,15 +99,15 @@ PROFILES = (
     _define_postgresql("postgresql", "pg_isready", "/var/lib/pgsql", "/var/lib/pgsql/data/log"),  # Red Hat
     _define_mysql("mariadb", "mariadb-admin"),
     _define_mysql("mysqld?", "mysqladmin"),
-    ServiceProfile("database", "redis(-server)?", agents=("redis",), data_dir="/var/lib/redis"),
-    ServiceProfile("web", "apache2?", agents=("apache",), is_exclusive=False, log_file="/var/log/apache2/error.log"),
-    ServiceProfile("web", "httpd", agents=("apache",), is_exclusive=False, log_file="/var/log/httpd/error_log"),
-    ServiceProfile("web", "nginx", agents=("nginx",), is_exclusive=False, log_file="/var/log/nginx/error.log"),
+    ServiceProfile("database", "redis(-server)?", data_dir="/var/lib/redis"),
+    ServiceProfile("web", "apache2?", is_exclusive=False, log_file="/var/log/apache2/error.log"),
+    ServiceProfile("web", "httpd", is_exclusive=False, log_file="/var/log/httpd/error_log"),
+    ServiceProfile("web", "nginx", is_exclusive=False, log_file="/var/log/nginx/error.log"),
     ServiceProfile("web", "lighttpd", is_exclusive=False, log_file="/var/log/lighttpd/error.log"),
     ServiceProfile("web", "caddy", is_exclusive=False),
     ServiceProfile("", "haproxy", is_exclusive=False),
     # The units of the NFS server and of WireGuard stay active when their service, which is in the kernel, is gone.
-    ServiceProfile("", "nfs-(kernel-)?server", agents=("nfsserver",), check={"tcp": "2049"}),
+    ServiceProfile("", "nfs-(kernel-)?server", check={"tcp": "2049"}),
     ServiceProfile(
         "",
         r"wg-quick@(?P<interface>[\w=+.-]+)",
@@ -119,6 +115,16 @@ PROFILES = (
         check={"run": "wg show {interface} listen-port", "interval": "1"},
     ),
     ServiceProfile("", "smbd?", check={"tcp": "445"}, log_file="/var/log/samba/log.smbd"),
+)
+
+# An OCF agent, its parameter, the values that name a package's own data, and that package's units.
+# The optional values are the agents' defaults.
+_PACKAGE_DATA = (
+    ("pgsql", "pgdata", r"/var/lib/postgresql/(\d[\d.]*)/([\w.-]+)", [r"postgresql@\1-\2"]),
+    ("pgsql", "config", r"/etc/postgresql/(\d[\d.]*)/([\w.-]+)/postgresql\.conf", [r"postgresql@\1-\2"]),
+    ("pgsql", "pgdata", r"/var/lib/pgsql/(\d+)/data", [r"postgresql-\1"]),
+    ("pgsql", "pgdata", "(/var/lib/pgsql/data)?", ["postgresql"]),
+    ("mysql", "datadir", "(/var/lib/mysql)?", ["mariadb", "mysql", "mysqld"]),
 )
 
 
@@ -138,9 +144,17 @@ def find_profile(name: str) -> ServiceProfile | None:
     return None
 
 
-def list_agent_profiles(agent: str) -> list[ServiceProfile]:
-    """Return the profiles whose units run the same program as an OCF agent, such as "pgsql"."""
-    return [profile for profile in PROFILES if agent in profile.agents]
+def list_package_units(agent: str, parameters: Mapping[str, str]) -> set[str]:
+    """Return the units that would serve the same data as an OCF agent. A host has at most one of them.
+
+    A unit that merely runs the same program is not among them, because it may be another instance.
+    """
+    return {
+        f"{match.expand(unit)}.service"
+        for row_agent, parameter, pattern, units in _PACKAGE_DATA
+        if row_agent == agent and (match := re.fullmatch(pattern, parameters.get(parameter, "").rstrip("/")))
+        for unit in units
+    }
 
 
 def has_role(name: str, role: str) -> bool:

@@ -281,7 +281,7 @@ def may_have_other_starter(resource: Resource, paths: AgentPaths) -> bool:
     if not resource.is_service or resource.is_storage or resource.is_route or resource.policy.per_node:
         return False
     agent = find_agent(resource, paths)
-    if isinstance(agent, MissingAgent) or find_unit_name(agent):
+    if isinstance(agent, MissingAgent) or find_unit_name(agent) or resource.package_units:
         return False
     return agent.kind in (AgentClass.OCF, AgentClass.HEARTBEAT)
 

@@ -494,6 +494,7 @@ def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef
     If two groups share a node, stopping one of them stops such a resource for both.
     """
     uses: dict[tuple[str, ...], list[tuple[GroupDef, Resource]]] = {}
+    by_unit = {f"{one.base_kind}.service": one for group in groups for one in group.resources if one.agent != "ocf"}
     for parsed, group in zip(lines, groups, strict=True):
         line_by_name = {r.name: line for r, line in zip(parsed.resources, parsed.resource_lines, strict=True)}
         for resource in (*group.resources, *group.disabled):
@@ -506,6 +507,8 @@ def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef
             line = line_by_name[resource.name]
             if group.exclusive and conflicts:
                 report.error(line, "service-shared", resource=resource.name, group=group.name, other=conflicts[0].name)
+            elif group.exclusive and not others and (units := sorted(resource.package_units & by_unit.keys())):
+                report.refuse(line, "service-two-agents", resource=resource.name, other=by_unit[units[0]].name)
             elif others:
                 spec = mask_secrets(format_resource(resource))
                 report.warning(line, "script-shared", value=spec, group=group.name, other=others[0][0].name)

@@ -16,7 +16,7 @@ from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
 from hbcore.model.override import Override
-from hbcore.service_profiles import ServiceProfile, find_profile
+from hbcore.service_profiles import ServiceProfile, find_profile, list_package_units
 
 MS = 1_000_000
 SECOND = 1_000_000_000
@@ -356,6 +356,11 @@ class Resource(Struct, frozen=True):
     def profile(self) -> ServiceProfile | None:
         """The profile of a known unit. None for any other resource: a script of the same name may run anything."""
         return find_profile(self.kind) if self.agent == "systemd" else None
+
+    @property
+    def package_units(self) -> set[str]:
+        """The units of a package that would serve the data of this OCF agent a second time."""
+        return list_package_units(self.base_kind, self.parameters) if self.agent == "ocf" else set()
 
     @property
     def kill_after_ns(self) -> int:

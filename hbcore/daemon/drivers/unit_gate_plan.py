@@ -37,6 +37,9 @@ def plan_gates(groups: Sequence[GroupDef], units: Mapping[Resource, str]) -> dic
                 mount_points.add(directory)
     # The arguments of an init script may select one instance, whereas its unit stands for all of them.
     gates = {unit: by_service[resource.service_id] for resource, unit in units.items() if not resource.args}
+    for resource in (resource for group in groups for resource in (*group.resources, *group.disabled)):
+        if resource.package_units.isdisjoint(units.values()):  # a gate on an alias would hold back that resource
+            gates |= dict.fromkeys(resource.package_units, by_service[resource.service_id])
     return {unit: gate for unit, gate in gates.items() if gate != _NO_GATE}
 
 

@@ -125,7 +125,8 @@ class UnitGateDriver:
         is_owner = maintenance is not None and maintenance.owner == self._state.node_name
         is_leaving_standby = self._state.membership.leaving and not is_owner and not group.lifecycle.has_run
         if (group.frozen or maintenance is not None) and not is_leaving_standby:
-            units = map(self._get_unit, (*group.definition.resources, *group.definition.disabled))
+            resources = (*group.definition.resources, *group.definition.disabled)
+            units = (unit for resource in resources for unit in (self._get_unit(resource), *resource.package_units))
             yield from (unit for unit in units if unit and (is_owner or not unit.endswith(".mount")))
         follows_starting_unit = False
         for entry in group.lifecycle.resources:
@@ -141,6 +142,5 @@ class UnitGateDriver:
 
 
 def _may_have_units(group: GroupDef) -> bool:
-    return any(
-        resource.agent == "systemd" or resource.may_be_script for resource in (*group.resources, *group.disabled)
-    )
+    resources = (*group.resources, *group.disabled)
+    return any(one.agent == "systemd" or one.may_be_script or one.package_units for one in resources)

@@ -379,6 +379,8 @@ HARESOURCES = {
     "weight-tagged": "set in {source}",
     "too-many-resources": "more than {limit} resources across all groups",
     "resource-duplicate": "{value} appears twice in this group: remove one",
+    "service-two-agents": "{resource} and {other} would both serve the same data: remove one, or give the agent its "
+    "own data directory",
     "resource-is-node": "{value} is a node, not a resource: start a new line with it",
     "resource-comma": "resources are separated by spaces, not commas: use `{suggestion}`",
     "resource-long": "a resource is longer than {limit} characters, including its arguments: shorten it",

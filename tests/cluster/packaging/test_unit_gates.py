@@ -160,6 +160,17 @@ def test_init_script_starts_only_with_a_permit(servers: list[Container]) -> None
 
 
 @pytest.mark.slow
+def test_unit_with_the_data_of_an_ocf_agent_starts_only_in_maintenance(servers: list[Container]) -> None:
+    for server in servers:
+        server.run("cp /etc/systemd/system/db.service /etc/systemd/system/mariadb.service")
+        server.run("cd /usr/lib/ocf/resource.d && mkdir site && cp heartbeat/Dummy site/mysql")
+    add_group(servers, "ocf:site:mysql --exclusive true", "mariadb")
+    assert not any(try_start(server, "mariadb") for server in servers)
+    servers[0].run("hbctl maintenance on --yes")
+    assert try_start(servers[0], "mariadb")
+
+
+@pytest.mark.slow
 def test_gate_that_is_not_in_effect_is_a_warning(servers: list[Container]) -> None:
     node1, node2 = servers
     node2.run(f"mkdir {DROP_IN_DIR} && mount -t tmpfs -o ro tmpfs {DROP_IN_DIR}")

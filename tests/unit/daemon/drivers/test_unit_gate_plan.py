@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 
+from hbcore.config.load import load_config
 from hbcore.config.parsers.haresources import parse_unit
 from hbcore.daemon.drivers.unit_gate_plan import plan_gates, plan_mount_gates
 from hbcore.host.unit_gates import UnitGate, render_gate
@@ -39,6 +41,33 @@ def test_init_script_has_the_gate_of_its_unit() -> None:
     assert plan_gates([make_group(SCRIPT)], {SCRIPT: UNIT}) == {UNIT: UnitGate(True)}
     gates = plan_gates([make_group(make_mount("/data"), SCRIPT)], {SCRIPT: UNIT})
     assert gates == {UNIT: UnitGate(True, frozenset({"/data"}))}
+
+
+@pytest.mark.parametrize(
+    ("agent", "args", "expected"),
+    [
+        ("pgsql", ["pgdata=/var/lib/postgresql/15/main/"], "postgresql@15-main"),
+        ("pgsql", ["pgdata=/srv/db", "config=/etc/postgresql/9.6/shop/postgresql.conf"], "postgresql@9.6-shop"),
+        ("pgsql", ["pgdata=/var/lib/pgsql/16/data"], "postgresql-16"),
+        ("pgsql", ["pgdata=/srv/db"], ""),
+        ("mysql", [], "mariadb mysql mysqld"),
+        ("mysql", ["datadir=/var/lib/mysql-shop"], ""),
+    ],
+)
+def test_unit_with_the_data_of_an_ocf_agent_has_a_gate(agent: str, args: list[str], expected: str) -> None:
+    resource = Resource(agent, "ocf", f"heartbeat:{agent}", tuple(args))
+    assert plan_gates([make_group(resource)], {}) == {f"{unit}.service": UnitGate(True) for unit in expected.split()}
+    assert not plan_gates([make_group(resource, exclusive=False)], {})
+
+
+def test_database_with_two_agents_is_refused_and_its_unit_can_still_start(tmp_path: Path) -> None:
+    (tmp_path / "ha.cf").write_text("bcast eth0\nnode node1 node2\n")
+    agent = "ocf:heartbeat:mysql::datadir=/var/lib/mysql"
+    (tmp_path / "haresources").write_text(f"node1 192.0.2.1 {agent}\nnode2 192.0.2.2 systemd:mariadb\n")
+    loaded = load_config(tmp_path)
+    assert [problem.code for problem in loaded.problems if problem.is_refusal] == ["service-two-agents"]
+    groups = loaded.draft.groups
+    assert plan_gates(groups, {groups[1].resources[1]: UNIT}) == {UNIT: UnitGate(True)}
 
 
 def test_per_node_service_and_instance_of_an_init_script_have_no_gate() -> None:
