@@ -624,6 +624,17 @@ async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] 
     return result, None if root is None else root.findall("actions/*")
 
 
+async def run_scheduler_after(*options: str) -> tuple[tools.ToolResult, list[Element] | None]:
+    """Like `run_scheduler`, for options that inject events, such as a node's failure.
+
+    This takes two runs, because Pacemaker 3 computes no actions in the run that injects something.
+    """
+    with tools.private_temp_dir() as folder:
+        cib_path = folder / "injected.xml"
+        result = await tools.run("crm_simulate", *options, "--save-output", str(cib_path))
+        return (result, None) if result.exit_code else await run_scheduler("--xml-file", str(cib_path))
+
+
 async def execute_plan(planned: CrmCommandPlan) -> Message | None:
     """Apply the plan's patch or run its command. Return None on success, or the reason for the failure.
 
@@ -725,18 +736,9 @@ async def _list_usable_devices(node: str, now: Observation) -> list[str]:
 
 
 async def _simulate_node_failure(*nodes: str, has_quorum: bool) -> tuple[tools.ToolResult, list[Element] | None]:
-    """Return the result of `run_scheduler` for a cluster in which these nodes have failed.
-
-    This takes two runs, because Pacemaker 3 computes no actions in the run that injects the failure.
-    """
-    with tools.private_temp_dir() as folder:
-        cib_path = folder / "failed.xml"
-        fail_args = [arg for node in nodes for arg in ("--node-fail", node)]
-        quorum_args = () if has_quorum else ("--quorum", "false")
-        result = await tools.run(
-            "crm_simulate", "--live-check", *fail_args, *quorum_args, "--save-output", str(cib_path)
-        )
-        return (result, None) if result.exit_code else await run_scheduler("--xml-file", str(cib_path))
+    """Return the result of `run_scheduler` for a cluster in which these nodes have failed."""
+    fail_args = [arg for node in nodes for arg in ("--node-fail", node)]
+    return await run_scheduler_after("--live-check", *fail_args, *(() if has_quorum else ("--quorum", "false")))
 
 
 async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> ActionPlan:

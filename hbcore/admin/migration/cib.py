@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Coroutine, Mapping, Sequence
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -158,7 +158,7 @@ def check_forecast(exported: Element, plan: MigrationPlan, locations: Mapping[st
         path.write_text(render(exported, list_committed_properties(exported, plan)), "utf-8")
         probes = [f"--op-inject={resource_id}_monitor_0@{node}=0" for resource_id, node in locations.items()]
         nodes = [f"--node-up={node}" for node in plan.nodes]
-        actions = _list_actions("--xml-file", str(path), "--quorum=true", *nodes, *probes)
+        actions = _list_actions(planner.run_scheduler_after("--xml-file", str(path), "--quorum=true", *nodes, *probes))
     # An injected probe has no digest of the parameters, so the scheduler takes them for changed.
     _check_actions([item for item in actions if item.get("action") != "restart"], plan, ())
 
@@ -168,12 +168,12 @@ def check_commit(current: Element, properties: Mapping[str, str], plan: Migratio
     with tools.private_temp_dir() as directory:
         path = directory / "cib.xml"
         path.write_text(render(current, properties), "utf-8")
-        _check_actions(_list_actions("--xml-file", str(path)), plan, absent)
+        _check_actions(_list_actions(planner.run_scheduler("--xml-file", str(path))), plan, absent)
 
 
 def is_idle() -> bool:
     """True if the scheduler has nothing to do."""
-    return not _list_actions("--live-check")
+    return not _list_actions(planner.run_scheduler("--live-check"))
 
 
 def _check_actions(actions: Sequence[Element], plan: MigrationPlan, absent: Collection[str]) -> None:
@@ -187,8 +187,8 @@ def _check_actions(actions: Sequence[Element], plan: MigrationPlan, absent: Coll
             raise ControlError("migration-would-interrupt", action=action, resource=item.get("resource"), node=node)
 
 
-def _list_actions(*options: str) -> list[Element]:
-    result, actions = asyncio.run(planner.run_scheduler(*options))
+def _list_actions(run: Coroutine[None, None, tuple[tools.ToolResult, list[Element] | None]]) -> list[Element]:
+    result, actions = asyncio.run(run)
     if result.exit_code or actions is None:
         raise ControlError.from_message(tools.describe_refusal(result))
     return actions

@@ -23,7 +23,8 @@ from hbcore.admin.export.convert import PacemakerExport
 from hbcore.admin.keepalived.importer import KeepalivedFile, Twin, import_keepalived
 from hbcore.admin.migration import cib as migration_cib
 from hbcore.admin.new_config import create_files
-from hbcore.api.requests.migration import MigrationPlan
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.migration import MigratedResource, MigrationPlan
 from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
@@ -43,6 +44,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", 
 
 DATA = ROOT / "tests/data"
 SOURCES = sorted([*(path.parent for path in DATA.rglob("ha.cf")), *DATA.glob("keepalived/*.conf")])
+SOURCES.remove(DATA / "saved")  # one sample of each file format, not a complete configuration
 # Between them, these have every agent, warning and kind of group that the exports of SOURCES have.
 COMPARED_SOURCES = {
     DATA / "keepalived/18-plain.conf",
@@ -83,7 +85,7 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
     "majority-of-two": (f"node1 {A}/24 httpd", "quorum: majority", 2),
     "link-checks": (SAME_NODE, LINK_CHECK + fenced(2, f"{A}: {{checks: up}}, {B}: {{checks: up, all_fail: stop}}"), 2),
     "fence-levels": (
-        SAME_NODE,
+        f"node1 {A}/24 httpd named\nnode1 {B}/24",  # hbcored would not trust fence_scsi for a database without disks
         "fencing:\n  node1: {agent: fence_scsi, devices: /dev/sdb}\n  node2:\n  - {agent: fence_sbd, devices: /dev/sdc}"
         "\n  - together: [{agent: fence_apc, plug: 1, password_file: secrets/key}, {agent: fence_apc, plug: 2}]",
         2,
@@ -120,8 +122,11 @@ class Scheduler:
     def run(self, *changes: str, quorum: bool = True) -> Placement:
         """Apply options of crm_simulate, and return the placement after the transition."""
         output = self.cib.with_name("next.xml")
-        options = ("--simulate", "--output-as=xml", f"--quorum={quorum}".lower(), "--save-output", output)
-        report = parse_xml(run_tool("crm_simulate", "--xml-file", self.cib, *options, *changes))
+        options = ("--xml-file", self.cib, "--output-as=xml", f"--quorum={quorum}".lower(), "--save-output", output)
+        if changes:  # Pacemaker 3 computes no actions in the run that injects something
+            run_tool("crm_simulate", *options, *changes)
+            output.replace(self.cib)
+        report = parse_xml(run_tool("crm_simulate", *options, "--simulate"))
         output.replace(self.cib)
         assert report is not None
         self.actions = [(item.get("action"), item.get("resource")) for item in report.iterfind("actions/rsc_action")]
@@ -374,6 +379,18 @@ def test_migration_accepts_a_fenced_cluster_with_a_node_in_standby(tmp_path: Pat
     nodes = ["node1", "node2"]
     plan = MigrationPlan(id="0" * 16, cluster="c", nodes=nodes, witnesses=[], resources=[], uses_fencing=True, basis="")
     migration_cib.check_forecast(migration_cib.parse(result.files["cib.xml"].text), plan, {})
+
+
+def test_migration_is_refused_if_pacemaker_would_move_a_resource(tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, f"node1 {A}/24", fenced(2)), Handover(standby=frozenset({"node2"})))
+    address = MigratedResource(group=A, name=A, instance=A, id=result.resource_ids[A, A])
+    nodes = ["node1", "node2"]
+    plan = MigrationPlan(
+        id="0" * 16, cluster="c", nodes=nodes, witnesses=[], resources=[address], uses_fencing=True, basis=""
+    )
+    with pytest.raises(ControlError) as raised:
+        migration_cib.check_forecast(migration_cib.parse(result.files["cib.xml"].text), plan, {address.id: "node2"})
+    assert raised.value.code == "migration-would-interrupt"
 
 
 def test_ping_clone_has_no_missing_instance_for_a_witness(tmp_path: Path) -> None:
