@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import socket
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.leases import RenewalResults, RenewalSteps, run_renewals
@@ -21,6 +22,7 @@ from hbcore.host.process.worker_thread import Job
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
 from hbcore.model.renewal import GateUpdate, RenewalResult
+from hbcore.model.timing import LeaseTiming
 
 CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
 # A permanent IPv6 address could not be given a lifetime again. The kernel's route timers overflow after 497 days.
@@ -101,12 +103,13 @@ class GuardRenewer:
 
     # -- Renewals ------------------------------------------------------------------------------------------------------
 
-    def renew(self, renewals: Sequence[LeaseRenewal], token_ns: int) -> RenewalResults:
+    def renew(self, renewals: Sequence[LeaseRenewal], timing: LeaseTiming) -> RenewalResults:
         """Renew leases in the kernel and return the result of each renewal.
 
-        One nftables transaction adds a short-lived token for each lease, and then the clock is read. A second one,
-        which fails if the tokens have expired, extends the gates: the entries that let the addresses carry traffic. A
-        renewal is FAILED if its group has no gated address on this host, or if the daemon has removed all of its gates.
+        The first step adds a short-lived token, and then the clock is read. The second, which fails if the token has
+        expired, extends the gates: the entries that let the addresses carry traffic. The steps are tried with packets
+        first, and otherwise are nftables transactions. A renewal is FAILED if its group has no gated address on this
+        host, or if the daemon has removed all of its gates.
         """
         for renewal in renewals:
             if renewal.open_gate and self._removed:
@@ -124,18 +127,24 @@ class GuardRenewer:
         results: RenewalResults = {
             renewal: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renewal, ips in leases.items()
         }
-        transaction = run_renewals([r for r, ips in leases.items() if ips and ready.issuperset(ips)], token_ns)
-        try:
-            steps = next(transaction)
-            while True:
-                steps = transaction.send((self._execute_steps(steps, token_ns), clock.now_ns()))
-        except StopIteration as done:
-            results.update(done.value)
+        renewable = [renewal for renewal, ips in leases.items() if ips and ready.issuperset(ips)]
+        results |= _run_steps(renewable, timing.token_ns, self._send_steps)
+        if any(results[renewal] is not RenewalResult.DONE for renewal in renewable):
+            results |= _run_steps(renewable, timing.token_ns, partial(self._commit_steps, token_ns=timing.token_ns))
+            self._guard.prepare_packet_renewals(timing)
         self._unguarded.difference_update(binding.ip for binding in in_use)
         self._install(in_use)
         return results
 
-    def _execute_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
+    def _send_steps(self, steps: RenewalSteps) -> RenewalResults:
+        """Execute the next step of all lease renewals with packets; see `_commit_steps`."""
+        if updates := [step for step in steps.values() if isinstance(step, GateUpdate)]:
+            return dict.fromkeys(steps, self._guard.commit_packet_renewal(updates))
+        result = self._guard.begin_packet_renewal([self._renewed[renewal] for renewal in steps])
+        self._checked_ns = clock.now_ns() if result is RenewalResult.DONE and self._guard.ruleset_unchanged else 0
+        return dict.fromkeys(steps, result)
+
+    def _commit_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
         """Execute the next step of each lease renewal in one nftables transaction.
 
         Renewals run in lockstep, so the steps are either all `RenewalToken` or all `GateUpdate`.
@@ -245,6 +254,20 @@ class GuardRenewer:
             rtnetlink.delete_addresses(
                 self._netlink, [_to_netlink_address(p) for group in groups for p in self._placements.get(group, ())]
             )
+
+
+def _run_steps(
+    renewals: Sequence[LeaseRenewal], token_ns: int, execute: Callable[[RenewalSteps], RenewalResults]
+) -> RenewalResults:
+    """Execute the steps of `run_renewals`, reading the clock after each, and return its results."""
+    generator = run_renewals(renewals, token_ns)
+    try:
+        steps = next(generator)
+        while True:
+            steps = generator.send((execute(steps), clock.now_ns()))
+    except StopIteration as done:
+        results: RenewalResults = done.value
+        return results
 
 
 def _to_netlink_address(place: AddressBinding) -> rtnetlink.InterfaceAddress:

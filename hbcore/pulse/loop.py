@@ -587,7 +587,7 @@ class PulseLoop:
         A renewal can be rejected because the daemon has just removed an address's nftables entry (its gate). That is
         reported as FAILED, because it does not mean that the nftables rules are missing or that the lease has expired.
         """
-        results = self._gates.renew(renewals, self._core.lease_timing.token_ns)
+        results = self._gates.renew(renewals, self._core.lease_timing)
         if {RenewalResult.GUARD_MISSING, RenewalResult.EXPIRED}.isdisjoint(results.values()):
             return results
         guard_missing = self._confirm_guard_missing()

@@ -6,6 +6,9 @@ element, and the second fails if that token has expired. A process that stalls i
 renewal cannot reopen a gate that has closed; that requires an update with `open_gate`. In this module, a lease is
 simply the tuple of addresses that are opened together.
 
+Both steps are transactions. A routine renewal can use packets instead (`guard_packets`), which leave the ruleset's
+generation unchanged. That is only an optimization: whenever it does not succeed, the caller renews by transactions.
+
 The state lives in the kernel's tables (see `guard_ruleset`), so any number of processes in a network namespace may each
 have a `Guard`. Other tables are never touched. Pulse imports this module, so it must not fork, and must keep its
 imports small.
@@ -24,6 +27,7 @@ from ipaddress import ip_address
 from msgspec import Struct
 
 from hbcore.host.firewall import guard_ruleset, guard_update
+from hbcore.host.firewall.guard_packets import PacketRenewer
 from hbcore.host.firewall.guard_ruleset import (
     ALIVE_KEYS,
     ARP_ALIVE,
@@ -50,7 +54,7 @@ from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import ARP, NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection, NftSocket, suppress_enoent
 from hbcore.model.renewal import GateUpdate, RenewalResult
-from hbcore.model.timing import timeout_ms
+from hbcore.model.timing import LeaseTiming, timeout_ms
 
 MS = 1_000_000
 _MAX_ATTEMPTS = 8  # retries cover concurrent changes, and elements that expire between read and commit
@@ -84,7 +88,7 @@ class Guard:
         error: The name of the errno that explains why the guard is unavailable or the last call failed. A successful
             change resets it to "".
         ruleset_unchanged: The kernel has confirmed that no other process committed a ruleset between the last
-            `poll_changes` and the last `begin_renewal`.
+            `poll_changes` and the beginning of the last renewal.
     """
 
     def __init__(self) -> None:
@@ -95,6 +99,10 @@ class Guard:
         self._just_renewed: AbstractSet[LeasedAddresses] = frozenset()  # their tokens have been consumed
         self._shared: Elements | None = None  # cached contents of the `shared` sets; None if unknown
         self._shared_generation = 0  # the ruleset generation for which the cache is valid
+        self._alive_ms = 0  # the timeout with which a transaction last added the `alive` elements
+        self._packets: PacketRenewer | None = None
+        self._packets_refused = False  # the kernel lacks something that they need
+        self._packets_usable: bool | None = None  # at `_shared_generation`; None if their rules must be checked
         self._socket: NftSocket | None = None
         try:
             self._socket = NftSocket()
@@ -111,7 +119,9 @@ class Guard:
     def close(self) -> None:
         if self._socket is not None:
             self._socket.close()
-        self._socket = None
+        if self._packets is not None:
+            self._packets.close()
+        self._socket = self._packets = None
 
     # -- gates ---------------------------------------------------------------------------------------------------------
 
@@ -244,16 +254,74 @@ class Guard:
                 None if attempt or self._shared is None else guard_update.plan_fast_renewal(leases, self._shared)
             )
             change = fast_path or guard_update.plan_renewal(
-                leases, self._read_open_elements(leases, attempt > 0), self._alive_outlasts_token, may_share=may_share
+                leases,
+                self._read_open_elements(leases, attempt > 0),
+                self._alive_outlasts_token,
+                # A packet that is still on its way would give its timeout to the addresses that join now.
+                may_share=may_share and not (self._packets and self._packets.is_pending()),
             )
             return change.messages, self._shared_generation if may_share and change.uses_shared else 0
 
         result = self._commit_with_retries(build_transaction)
         if result is RenewalResult.DONE:
             self._just_renewed = leases.keys() - change.expired
+            self._alive_ms = next((ms for _, ms in change.timed_additions.get(INET_ALIVE, ())), self._alive_ms)
         if result is RenewalResult.DONE and change.uses_shared:
             self._shared = change.apply_to_shared(self._shared) if may_share and self._shared else None
         return {lease: RenewalResult.EXPIRED if lease in change.expired else result for lease in leases}
+
+    def prepare_packet_renewals(self, timing: LeaseTiming) -> None:
+        """Install the rules for renewals by packets, if any leases share a timeout and the rules are missing.
+
+        That can take 15 ms, so call this just after a renewal. A failure only means that packets are not used.
+        """
+        if (
+            self._packets_refused
+            or self._packets_usable is not None
+            or not (self._shared and any(self._shared.values()))
+        ):
+            return
+        with contextlib.suppress(OSError):
+            packets = self._packets = self._packets or PacketRenewer(timing, self._query)
+            if packets.is_supported() and not packets.is_installed():
+                if rejections := self._commit(packets.build_installation()):
+                    # Each rejection delays the renewals by 16 ms, so only a concurrent change is worth another try.
+                    self._packets_refused = packets.is_supported() or rejections[0].code != errno.ENOENT
+                    return
+                packets.record_installation()
+            self._read_shared_elements()
+            self._packets_usable = packets.is_supported() and packets.is_installed()
+
+    def begin_packet_renewal(self, leases: Collection[LeasedAddresses]) -> RenewalResult:
+        """Like `begin_renewal`, with a packet. It is FAILED unless exactly these leases share one timeout."""
+        addresses = tuple(leases)
+        with contextlib.suppress(OSError):
+            if not (self._packets and self._shared and self._packets_usable):
+                return RenewalResult.FAILED
+            if not guard_update.are_exactly_shared(addresses, self._shared) or not self._packets.add_token():
+                return RenewalResult.FAILED
+            # The ruleset is checked after the token was added, because a later reload deletes the token.
+            shared = self._read_shared_elements()
+            self.ruleset_unchanged = self._shared_generation == self._generation
+            if self._packets_usable is None and self._packets.is_installed():
+                self._packets_usable = True
+            if self._packets_usable and guard_update.are_exactly_shared(addresses, shared):
+                return RenewalResult.DONE
+        return RenewalResult.FAILED
+
+    def commit_packet_renewal(self, updates: Collection[GateUpdate]) -> RenewalResult:
+        """Finish `begin_packet_renewal`, given an update for each of its leases. The result is DONE or FAILED.
+
+        The addresses are blocked up to a tenth of a heartbeat interval before the end of their lease.
+        """
+        if self._packets is None:
+            return RenewalResult.FAILED
+        ms = self._packets.select_timeout(guard_update.find_common_timeout_ms(updates))
+        # nft lists an element with its first timeout, and Linux 6.12 refuses to load one that expires later than that.
+        with contextlib.suppress(OSError):
+            if 0 < ms <= self._alive_ms and self._packets.extend(ms):
+                return RenewalResult.DONE
+        return RenewalResult.FAILED
 
     def _read_open_elements(self, leases: Mapping[LeasedAddresses, GateUpdate], is_retry: bool) -> Elements:
         """Read the set elements that represent these leases and their renewal tokens. Raise OSError on failure.
@@ -280,6 +348,7 @@ class Guard:
         if self._shared is None or generation != self._shared_generation:
             self._shared = {nft_set: self._read_static_keys(nft_set) for nft_set in SHARED_BY_OPEN.values()}
             self._shared_generation = generation
+            self._packets_usable = None
         return self._shared
 
     def _alive_outlasts_token(self, lease: LeasedAddresses) -> bool:
@@ -489,9 +558,9 @@ class Guard:
 
     def _verify_structure(self) -> bool:
         for message in guard_ruleset.build_tables() + guard_ruleset.build_sets_and_chains():
-            if not any(
-                nftables.has_attributes(body, message.body) for body in self._query(nftables.get_object(message))
-            ):
+            bodies = self._query(nftables.get_object(message))
+            accepted = guard_ruleset.list_equivalents(message)
+            if not any(nftables.has_attributes(body, equivalent.body) for body in bodies for equivalent in accepted):
                 return False
         for chain in guard_ruleset.CHAINS:
             actual = self._query(nftables.get_rules(chain.family, TABLE, chain.name))

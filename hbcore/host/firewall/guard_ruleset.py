@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import (
@@ -58,7 +59,8 @@ _ND_FIRST, _ND_LAST = b"\x85", b"\x89"  # router solicitation ... redirect
 class NftSet(Struct, frozen=True):
     """A set in the guard's tables, with methods that build the messages for its elements.
 
-    `timeout_ms` is the default timeout of its elements, 0 for none. For `raw`, see `nftables.add_set`.
+    `timeout_ms` is the default timeout of its elements, 0 for none. For `raw` and `dynamic`, see
+    `nftables.add_set`.
     """
 
     family: int
@@ -66,6 +68,12 @@ class NftSet(Struct, frozen=True):
     key_bytes: int
     timeout_ms: int = 0
     raw: bool = False
+    dynamic: bool = False
+
+    def build_message(self, table: str = TABLE) -> NftMessage:
+        return nftables.add_set(
+            self.family, table, self.name, self.key_bytes, self.timeout_ms, raw=self.raw, dynamic=self.dynamic
+        )
 
     def get_elements(self) -> NftMessage:
         return nftables.get_elements(self.family, TABLE, self.name)
@@ -114,7 +122,8 @@ SHARED_BY_OPEN = {
 }
 
 # A lookup key must come from the packet, so `alive` has an element for each value of a field that every packet has.
-ARP_ALIVE, INET_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS), NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS)
+ARP_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS, dynamic=True)
+INET_ALIVE = NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS, dynamic=True)
 ALIVE_KEYS = {ARP_ALIVE: frozenset([_ARP_FOR_IPV4]), INET_ALIVE: frozenset([IPV4, IPV6])}
 
 IPV4_SETS = IpVersionSets(_ARP_GATED, _GATED4, (ARP_OPEN, OPEN4), NftSet(INET, "token4", 4, _TOKEN_TIMEOUT_MS))
@@ -271,8 +280,15 @@ def build_tables(name: str = TABLE) -> list[NftMessage]:
 
 
 def build_sets_and_chains(name: str = TABLE) -> list[NftMessage]:
-    sets = [nftables.add_set(s.family, name, s.name, s.key_bytes, s.timeout_ms, raw=s.raw) for s in ALL_SETS]
-    return sets + [c.build_message(name) for c in CHAINS]
+    return [nft_set.build_message(name) for nft_set in ALL_SETS] + [chain.build_message(name) for chain in CHAINS]
+
+
+def list_equivalents(message: NftMessage) -> list[NftMessage]:
+    """Return the definitions that an existing object may have, given the message that would create it.
+
+    Release 1.0.0 created `alive` without the flag `dynamic`. Replacing the set in an upgrade would end its leases.
+    """
+    return [message, *(replace(s, dynamic=False).build_message() for s in ALIVE_KEYS if s.build_message() == message)]
 
 
 def build_rules(chain: NftChain, name: str = TABLE) -> list[NftMessage]:

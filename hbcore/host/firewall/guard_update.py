@@ -32,7 +32,6 @@ from hbcore.host.netlink.rtnetlink import pack_ip
 from hbcore.model.renewal import GateUpdate
 from hbcore.model.timing import timeout_ms
 
-MIN_SHARED_ADDRESSES = 8  # a single lease with fewer addresses is just as cheap to renew individually
 MAX_SPREAD_MS = 1  # leases based on the same evidence may differ by this much because of rounding
 
 LeasedAddresses = tuple[str, ...]  # addresses that are opened and renewed together
@@ -83,28 +82,35 @@ def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elem
     """Plan a routine lease renewal without reading the kernel's sets, or return None if they must be read.
 
     Two cases qualify. If the leases cover exactly the addresses that share one timeout (the `shared` sets), only that
-    timeout (`alive`) is renewed. A single lease that is not in `shared`, and has too few addresses to share, renews its
-    own elements. `shared` must be the current contents of the `shared` sets; if any other assumption is wrong, the
-    kernel rejects the transaction.
+    timeout (`alive`) is renewed. If `shared` is occupied by other leases, a single one renews its own elements.
+    `shared` must be the current contents of the `shared` sets; if any other assumption is wrong, the kernel rejects the
+    transaction.
     """
-    timeouts = {timeout_ms(update.remaining_ns) for update in leases.values()}
-    ms = min(timeouts, default=0)
-    if ms < 1 or max(timeouts) > ms + MAX_SPREAD_MS or any(update.open_gate for update in leases.values()):
+    if not (ms := find_common_timeout_ms(leases.values())):
         return None
     addresses = tuple(leases)
     empty = frozenset[bytes]()
     elements = _get_renewal_elements(addresses)
     if (
         len(addresses) == 1
-        and not _is_worth_sharing(addresses)
+        and any(shared.values())
         and not any(elements.get(nft_set, empty) & shared[SHARED_BY_OPEN[nft_set]] for nft_set in SHARED_BY_OPEN)
     ):
         return _plan_single_renewal(addresses, ms)
-    return (
-        None
-        if any(elements.get(nft_set, empty) != shared[SHARED_BY_OPEN[nft_set]] for nft_set in SHARED_BY_OPEN)
-        else _plan_shared_renewal(addresses, ms)
-    )
+    return _plan_shared_renewal(addresses, ms) if are_exactly_shared(addresses, shared) else None
+
+
+def find_common_timeout_ms(updates: Collection[GateUpdate]) -> int:
+    """Return a timeout that renews all of these leases, or 0 if they differ, one has ended or one opens a gate."""
+    timeouts = {timeout_ms(update.remaining_ns) for update in updates}
+    ms = min(timeouts, default=0)
+    return 0 if ms < 1 or max(timeouts) > ms + MAX_SPREAD_MS or any(update.open_gate for update in updates) else ms
+
+
+def are_exactly_shared(leases: tuple[LeasedAddresses, ...], shared: Elements) -> bool:
+    """True if the addresses of these leases, and no others, are in the `shared` sets."""
+    elements = _get_renewal_elements(leases)
+    return all(elements.get(nft_set, set()) == shared[shared_set] for nft_set, shared_set in SHARED_BY_OPEN.items())
 
 
 @functools.lru_cache(maxsize=8)  # the remaining time is nearly always the same at each renewal
@@ -220,10 +226,11 @@ def _select_sharing_leases(
 ) -> tuple[set[LeasedAddresses], int]:
     """Choose the leases that will share one timeout in the kernel, so that renewing them takes a single update.
 
-    They are those within MAX_SPREAD_MS of the timeout that the most addresses have.
+    They are those within MAX_SPREAD_MS of the timeout that the most addresses have. Even a single lease qualifies,
+    because only the shared timeout can be renewed without a transaction (`guard_packets`).
 
     Returns:
-        The leases and their shortest timeout in milliseconds, or (set(), 0) if sharing is not worthwhile.
+        The leases and their shortest timeout in milliseconds, or (set(), 0) if all of them open their gates.
     """
     renewed = {lease: ms for lease, ms in timeouts.items() if not leases[lease].open_gate}
     address_counts = Counter[int]()
@@ -231,15 +238,8 @@ def _select_sharing_leases(
         address_counts[ms] += len(lease)
     for common_ms, _ in address_counts.most_common(1):
         min_ms = min(ms for ms in address_counts if ms >= common_ms - MAX_SPREAD_MS)
-        sharing = {lease for lease, ms in renewed.items() if min_ms <= ms <= min_ms + MAX_SPREAD_MS}
-        if _is_worth_sharing(sharing):
-            return sharing, min_ms
+        return {lease for lease, ms in renewed.items() if min_ms <= ms <= min_ms + MAX_SPREAD_MS}, min_ms
     return set(), 0
-
-
-def _is_worth_sharing(leases: Collection[LeasedAddresses]) -> bool:
-    # Several leases can be renewed without reading the kernel's sets only if they share their timeout.
-    return len(leases) > 1 or sum(map(len, leases)) >= MIN_SHARED_ADDRESSES
 
 
 @functools.lru_cache(maxsize=8)

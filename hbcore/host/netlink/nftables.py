@@ -19,8 +19,8 @@ from hbcore.host.netlink import codec
 INET, ARP = 1, 3  # NFPROTO_*
 IPV4, IPV6 = b"\x02", b"\x0a"  # NFPROTO_* values as loaded by `meta nfproto`
 NETWORK, TRANSPORT = 1, 2  # payload bases
-NFPROTO, L4PROTO = 15, 16  # meta keys
-EQUAL, GREATER_EQUAL, LESS_EQUAL = 0, 5, 3  # comparisons: ==, >=, <=
+MARK, IIF, NFPROTO, L4PROTO = 3, 4, 15, 16  # meta keys
+EQUAL, NOT_EQUAL, GREATER_EQUAL, LESS_EQUAL = 0, 1, 5, 3  # comparisons: ==, !=, >=, <=
 KEY_TYPES = {1: 2, 2: 10, 4: 7, 16: 8}  # nft's data type by key length: nf_proto, ether_type, ipv4_addr, ipv6_addr
 _TYPE_INTEGER = 4  # nft's TYPE_INTEGER, the type of a raw payload expression
 
@@ -31,7 +31,7 @@ _NEWSETELEM, _GETSETELEM, _DELSETELEM, _GETGEN = 12, 13, 14, 16
 _ELEMENTS = 3  # NFTA_SET_ELEM_LIST_ELEMENTS
 _MAX_ELEMENTS = 1000  # per message, because an attribute holds at most 64 KiB
 _KEY_CACHE_SIZE = 1 << 13
-_HAS_TIMEOUT = 0x10
+_HAS_TIMEOUT, _IS_DYNAMIC = 0x10, 0x20  # NFT_SET_TIMEOUT, NFT_SET_EVAL
 _SEQUENCE, _SEQUENCE_OFFSET = struct.Struct("=I"), 8
 _NFGENMSG = struct.Struct("!BBH")  # nfgenmsg: family, version, resource id
 _ELEMENT = struct.Struct("=H6xH2x")  # the length of an element and that of its key's value attribute
@@ -147,13 +147,14 @@ def add_regular_chain(family: int, table: str, name: str) -> NftMessage:
 
 
 def add_set(
-    family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0, *, raw: bool = False
+    family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0, *, raw: bool = False, dynamic: bool = False
 ) -> NftMessage:
     """Build a message that creates a set. `timeout_ms` is the default timeout of its elements, 0 for none.
 
-    The keys of a `raw` set are plain integers, the only type that nft lets a raw payload expression look up.
+    The keys of a `raw` set are plain integers, the only type that nft lets a raw payload expression look up. A
+    `dynamic` set is one that rules update, and needs a timeout.
     """
-    flags = _pack_u32(3, _HAS_TIMEOUT) + _pack_u64(11, timeout_ms) if timeout_ms else b""
+    flags = _pack_u32(3, _HAS_TIMEOUT | dynamic * _IS_DYNAMIC) + _pack_u64(11, timeout_ms) if timeout_ms else b""
     key_type = _TYPE_INTEGER if raw else KEY_TYPES[key_bytes]
     body = _pack_str(1, table) + _pack_str(2, name) + flags + _pack_u32(4, key_type) + _pack_u32(5, key_bytes)
     user_data = codec.pack_attribute(13, _pack_raw_typeof(key_bytes)) if raw else b""
@@ -271,6 +272,22 @@ def compare(operator: int, value: bytes) -> bytes:
 def lookup(name: str, inverted: bool = False) -> bytes:
     """Encode an expression that matches if the register's value is in the set or, if `inverted`, is not."""
     return _pack_expression("lookup", _pack_str(1, name), _pack_u32(2, 1), _pack_u32(5, int(inverted)))
+
+
+def xor(value: bytes) -> bytes:
+    """Encode an expression that inverts those bits of the register that are set in `value`."""
+    mask, operand = (codec.pack_attribute(1, data) for data in (b"\xff" * len(value), value))
+    operands = _pack_u32(3, len(value)), _pack_nested(4, mask), _pack_nested(5, operand)
+    return _pack_expression("bitwise", _pack_u32(1, 1), _pack_u32(2, 1), *operands)
+
+
+def update_set(name: str, timeout_ms: int) -> bytes:
+    """Encode an expression that adds the register's value to a set, or renews it, with this timeout."""
+    return _pack_expression("dynset", _pack_str(1, name), _pack_u32(3, 1), _pack_u32(4, 1), _pack_u64(6, timeout_ms))
+
+
+def accept() -> bytes:
+    return _pack_expression("immediate", _pack_u32(1, 0), _pack_nested(2, _pack_nested(2, _pack_u32(1, 1))))
 
 
 def drop() -> bytes:

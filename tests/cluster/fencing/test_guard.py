@@ -131,7 +131,7 @@ def test_externally_closed_gate_expires_the_lease_and_reopens_on_peer_contact(c:
     """The kernel rejects the renewal, as after a pause. The address is removed until the peer is heard again."""
     after = last_event_id(c, "node1")
     with assert_no_split_brain(c):
-        timing = remove_guard(c, f"nft delete element inet hbcore_guard open4 '{{ {VIP} }}'")
+        timing = remove_guard(c, f"nft delete element inet hbcore_guard shared4 '{{ {VIP} }}'")
         print(timing)
         wait_event(c, "node1", "lease-reacquired", after)
         c.wait_served(by="node1")

@@ -19,7 +19,7 @@ from hbcore.model.effects import HeldLease
 from hbcore.model.renewal import RenewalResult
 from hbcore.model.timing import compute_lease_timing
 from hbcore.pulse.guard_renewal import GuardRenewer
-from tests.support.net.guard_renewal import TOKEN_NS, WEB, make_renewer, renew_lease
+from tests.support.net.guard_renewal import LEASE_TIMING, TOKEN_NS, WEB, make_renewer, renew_lease
 from tests.support.net.guard_testbed import OTHER4, V4, foreign_guard_table, nft, ruleset
 from tests.support.net.netns import in_namespace
 
@@ -58,7 +58,7 @@ def test_gate_removed_during_a_renewal_does_not_expire_the_other_addresses() -> 
 
     pulse._guard.begin_renewal = remove_gate_and_begin  # type: ignore[method-assign]
     renewal = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, open_gate=False)
-    assert pulse.renew([renewal], TOKEN_NS) == {renewal: RenewalResult.EXPIRED} and not pulse.has_addresses_changed(
+    assert pulse.renew([renewal], LEASE_TIMING) == {renewal: RenewalResult.EXPIRED} and not pulse.has_addresses_changed(
         renewal
     )
     pulse.on_gates_removed([OTHER4])
@@ -74,17 +74,21 @@ def test_groups_renewed_together_get_individual_results() -> None:
     pulse.set_placements([AddressBinding(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
     until_ns = clock.now_ns() + 60_000 * MS
     first = [LeaseRenewal(group, until_ns, open_gate=True) for group in ("web", "db", "away")]
-    assert list(pulse.renew(first, TOKEN_NS).values()) == [RenewalResult.DONE, RenewalResult.DONE, RenewalResult.FAILED]
+    assert list(pulse.renew(first, LEASE_TIMING).values()) == [
+        RenewalResult.DONE,
+        RenewalResult.DONE,
+        RenewalResult.FAILED,
+    ]
     pulse.close_gates(["db"])
     before = read_generation(daemon)
     second = [LeaseRenewal(group, until_ns, open_gate=False) for group in ("web", "db", "away")]
-    assert list(pulse.renew(second, TOKEN_NS).values()) == [
+    assert list(pulse.renew(second, LEASE_TIMING).values()) == [
         RenewalResult.DONE,
         RenewalResult.EXPIRED,
         RenewalResult.FAILED,
     ]
-    assert read_generation(daemon) - before == 3, (
-        "expected commits: tokens for both, one update, one more token for the rejected lease"
+    assert read_generation(daemon) - before == 4, (
+        "expected commits: tokens for both, one update, one more token for the rejected lease, the rules for packets"
     )
     assert daemon.read_remaining_ns(V4) and daemon.read_remaining_ns(OTHER4) is None
 
@@ -146,7 +150,7 @@ def test_gate_reinstalled_after_a_late_start_is_reopened() -> None:
         now_ns = clock.now_ns()
         for effect in leases.renew_leases(now_ns, now_ns, {}, peer_left=False):
             if isinstance(effect, RenewLeases):
-                leases.on_renewal_results(clock.now_ns(), pulse.renew(effect.renewals, TOKEN_NS))
+                leases.on_renewal_results(clock.now_ns(), pulse.renew(effect.renewals, LEASE_TIMING))
 
     leases.set_leases(
         clock.now_ns(), (HeldLease("web", 0, "", alone=True, removable=True, gated=True, opened_ns=clock.now_ns()),)

@@ -15,7 +15,7 @@ import traceback
 from collections.abc import Callable
 from types import ModuleType
 
-from tests.integration.host.firewall import test_guard, test_guard_update
+from tests.integration.host.firewall import test_guard, test_guard_packets, test_guard_update
 from tests.support.net.netns import NetNamespace
 from tests.tools.kernel61 import leases
 
@@ -44,7 +44,8 @@ def run_isolated(body: Callable[[], None]) -> bool:
 
 def main() -> int:
     keyword = sys.argv[1] if len(sys.argv) > 1 else ""
-    bodies = collect_test_bodies(test_guard) | collect_test_bodies(test_guard_update)
+    modules = test_guard, test_guard_update, test_guard_packets
+    bodies = {name: body for module in modules for name, body in collect_test_bodies(module).items()}
     failures = leases.main()
     for name, body in bodies.items():
         if keyword in name:
