@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
+import shutil
+import subprocess
+import sys
 from functools import partial
 from pathlib import Path
 
@@ -36,6 +40,15 @@ def find_patroni_roles(node: Container) -> set[str]:
     """Return the roles of the members on which PostgreSQL runs."""
     members = json.loads(node.run(f"{PATRONICTL} list --format json", check=False) or "[]")
     return {member["Role"] for member in members if member["State"] in ("running", "streaming")}
+
+
+def provide_wheels(cluster: RecipeCluster, script: str, directory: Path) -> None:
+    """Download what the script installs with pip, and let the nodes find it. They cannot reach a package index."""
+    (requirement,) = re.findall(r"pip install '(.+)'", script)
+    subprocess.run([sys.executable, "-m", "pip", "wheel", "-q", "--wheel-dir", directory, requirement], check=True)
+    for node in cluster.nodes.values():
+        shutil.copytree(directory, node.path("/root/wheels"))
+        node.path("/etc/pip.conf").write_text("[global]\nno-index = true\nfind-links = /root/wheels\n")
 
 
 def wait_patroni(node: Container) -> None:
@@ -72,15 +85,20 @@ def test_database_on_drbd_loses_no_row(two_nodes: RecipeCluster, tmp_path: Path)
         check_failovers(cluster, rack, create_writer(cluster, MARIADB, outage_limit_s=60), "db", "mariadb")
 
 
-def test_address_follows_patroni_and_no_row_is_lost(three_nodes: RecipeCluster) -> None:
+def test_address_follows_patroni_and_no_row_is_lost(three_nodes: RecipeCluster, tmp_path: Path) -> None:
     cluster = three_nodes
     node1 = cluster.nodes["node1"]
-    cluster.run_section("patroni.md", "What you need")
+    (install,) = read_recipe("patroni.md", "What you need")
+    provide_wheels(cluster, install.script, tmp_path / "wheels")
+    cluster.run_step(install)
     start_patroni, add_address = read_recipe("patroni.md", "Set it up")
-    cluster.run_step(start_patroni)
+    # A container has no watchdog. Patroni's driver for tests writes its requests to an ordinary file instead.
+    script = start_patroni.script.replace("mode: required", "mode: required, driver: testing")
+    cluster.run_step(start_patroni._replace(script=f"touch /dev/watchdog\n{script}"))
     wait_patroni(node1)
     cluster.run_step(add_address)
     leader = cluster.find_owner(VIP)
+    assert "timeout=15" in leader.run("cat /dev/watchdog"), "the reset must come before the leader's ttl ends"
     cluster.run_section("patroni.md", "Test it")
     assert cluster.find_owner(VIP) is not leader
     writer = create_writer(cluster, f"{PSQL} -U postgres -c", outage_limit_s=40)

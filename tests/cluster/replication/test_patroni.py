@@ -36,6 +36,7 @@ FILES: dict[str, str] = dict(re.findall(r"^```\w+\n# /etc/\S+/(\S+)\n(.*?)^```",
 # Each of the recipe's shell variables becomes a placeholder with its name.
 RECIPE = (ROOT / "docs/recipes/patroni.md").read_text().replace("$", "")
 FILES.update(re.findall(r"^cat >/etc/\S+/(\S+) <<END\n(.*?)^END", RECIPE, re.MULTILINE | re.DOTALL))
+FILES["config.yml"] = FILES["config.yml"].replace("mode: required", "mode: 'off'")  # the lab's nodes have no watchdog
 POSTGRESQL = yaml.safe_load(FILES["config.yml"])["postgresql"]
 MAX_DELAY_S = yaml.safe_load(FILES["hbcore.yaml"])["checks"]["pg-leader"]["interval"] + 1.0
 TIMEOUT_S = 90.0
