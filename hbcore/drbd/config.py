@@ -69,6 +69,7 @@ class ConfigReport(Struct, frozen=True):
         ping_interval_s: The value of `ping-int`.
         wait_timeout_s: The value of `wfc-timeout`. 0 means that drbd.service waits indefinitely for the peer.
         promotes_at_boot: `become-primary-on` is set.
+        promotes_on_open: DRBD 9's `auto-promote` is on, as it is by default, in the files or in the kernel.
     """
 
     problems: tuple[ConfigProblem, ...] = ()
@@ -80,6 +81,7 @@ class ConfigReport(Struct, frozen=True):
     ping_interval_s: int = DEFAULT_PING_INTERVAL_S
     wait_timeout_s: int = 0
     promotes_at_boot: bool = False
+    promotes_on_open: bool = False
 
     @property
     def protected(self) -> bool:
@@ -163,6 +165,7 @@ def examine_output(name: str, dump: str, running: str) -> ConfigReport:
         ping_interval_s=_get_number(resource, "ping-int", DEFAULT_PING_INTERVAL_S),
         wait_timeout_s=_get_number(resource, "wfc-timeout", 0),
         promotes_at_boot=bool(resource.collect("become-primary-on")),
+        promotes_on_open=any(map(_has_auto_promote, filter(None, (resource, kernel)))),
     )
 
 
@@ -215,6 +218,11 @@ def _find_unsafe_options(resource: _Section) -> Iterator[tuple[str, str]]:
             values.append("dont-care")
         if unsafe := [value for value in values if value not in safe_values]:
             yield option, unsafe[0]
+
+
+def _has_auto_promote(resource: _Section) -> bool:
+    """True if the resource is one of DRBD 9, which alone has node IDs, and does not turn `auto-promote` off."""
+    return bool(resource.collect("node-id")) and set(resource.collect("auto-promote")) != {"no"}
 
 
 def _has_fencing_throughout(resource: _Section) -> bool:

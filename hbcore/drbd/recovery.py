@@ -1,7 +1,8 @@
 """Read a resource's generation identifiers, and run the commands that resolve a split brain.
 
-`--discard-my-data` stays armed until the next handshake, a promotion or a disconnect. DRBD applies it only to volumes
-that have diverged, and only if no `after-sb-*` policy has decided first (`drbd_sync_handshake` in Linux).
+`--discard-my-data` stays armed until the next handshake, a promotion or the removal of the connection. A disconnect
+removes it in DRBD 8.4, but not in DRBD 9 (CONN_DISCARD_MY_DATA in its drbd_nl.c and drbd_receiver.c). DRBD applies the
+flag only to volumes that have diverged, and only if no `after-sb-*` policy has decided first (`drbd_sync_handshake`).
 
 Every function raises `DrbdError` on failure.
 """
@@ -84,6 +85,10 @@ async def disarm_discard(resource: str) -> None:
         if (await state.read_state(resource)).state.is_peer_in_sync:
             return
     await _disconnect(resource)
+    if not tools.is_version_8() and not (await state.read_state(resource)).state.primary:
+        await _run("del-peer", resource=resource)
+        await _run("adjust", resource=resource)  # creates a connection without the flag, and starts it
+        await _disconnect(resource)
     if (await state.read_state(resource)).state.disk is DiskState.INCONSISTENT:  # it began at the last moment
         await connect(resource)
 

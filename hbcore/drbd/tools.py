@@ -9,6 +9,7 @@ from pathlib import Path
 from hbcore.agents.output import summarize_output
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.host.process.run import run_process
+from hbcore.host.procfs import read_text
 
 MODULE_DIR = Path("/sys/module/drbd")
 QUERY_TIMEOUT_S = 5.0
@@ -28,6 +29,11 @@ class DrbdError(Exception):
 def is_module_loaded() -> bool:
     """True if the kernel has DRBD. Test this before running a tool, which would try to load the module."""
     return MODULE_DIR.exists()
+
+
+def is_version_8() -> bool:
+    """True if the loaded module is known to be DRBD 8."""
+    return read_text(MODULE_DIR / "version").startswith("8.")
 
 
 def build_environment() -> dict[str, str]:

@@ -116,6 +116,8 @@ def _check_resource(group: GroupDef, name: str, report: ConfigReport) -> Iterato
 def _check_startup(group: GroupDef, name: str, report: ConfigReport, disabled: Container[str]) -> Iterator[Problem]:
     if report.promotes_at_boot:
         yield _make_problem(group, Severity.WARNING, "promoted-at-boot", name=name, file=report.location)
+    if report.promotes_on_open:
+        yield _make_problem(group, Severity.WARNING, "auto-promote", name=name, file=report.location)
     if not report.wait_timeout_s:
         yield _make_problem(group, Severity.WARNING, "waits-at-boot", name=name, file=report.location)
     if name in disabled:

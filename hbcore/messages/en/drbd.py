@@ -76,6 +76,8 @@ MESSAGES: dict[str, str] = {
     "link. To shorten that, set `ping-int {suggested}; timeout 25;` in its `net` section at {file}",
     "drbd-check-promoted-at-boot": "DRBD resource {name} is promoted at boot, whether or not its data is current: "
     "remove `become-primary-on` from {file} or from the `common` section",
+    "drbd-check-auto-promote": "DRBD resource {name} is promoted by any mount, even on a standby: set `auto-promote "
+    "no;` in its `options` section at {file}, and run `drbdadm adjust {name}`",
     "drbd-check-waits-at-boot": "DRBD resource {name} waits indefinitely for its peer at boot, which keeps hbcored "
     "from starting: set `wfc-timeout 30;` in its `startup` section at {file}",
     "drbd-check-not-enabled": "nothing brings up DRBD resource {name} at boot: run `systemctl enable drbd.service`",
@@ -214,7 +216,8 @@ MESSAGES: dict[str, str] = {
     "StandAlone, run `drbdadm connect` for its resource on that node.",
     "recover-unreachable": "{node} cannot be examined: {error}. To recover by hand, run `drbdadm disconnect "
     "{resources}` and `drbdadm connect --discard-my-data {resources}` on the node whose changes are to be lost, which "
-    "must be Secondary. Then run `drbdadm connect {resources}` on the other node, if it is StandAlone.",
+    "must be Secondary. Then run `drbdadm connect {resources}` on the other node, if it is StandAlone. To "
+    "cancel before they connect, run `drbdadm down {resources}` and `drbdadm up {resources}` on the first node.",
     "recover-node-down": "it is down, or its hbcored is not running",
     "recover-no-copy": "{node} has no copy of {group}. Name one of {nodes}.",
     "recover-no-disk": "DRBD resource {resource} is down or has no disk on {node}. Run `drbdadm adjust {resource}` "
@@ -247,8 +250,8 @@ MESSAGES: dict[str, str] = {
     "recover-promoted": "{node} was promoted in the meantime, which canceled the recovery. Compare the copies again.",
     "recover-wrong-direction": "DRBD began to resync from {node} instead of to it. Check `hbctl drbd status` and the "
     "kernel log before you continue.",
-    "recover-still-armed": "{node} could not be disconnected, and still discards its copy at the next connection: "
-    "{error}. To prevent that, run `drbdadm disconnect {resource}` there.",
+    "recover-still-armed": "{node} may still discard its copy at the next connection: {error}. To prevent that, run "
+    "`drbdadm down {resource}` and then `drbdadm up {resource}` there.",
     "recover-resync-interrupted": "The resync of {node} was interrupted. It resumes when DRBD reconnects: see `hbctl "
     "drbd status`.",
     "recover-in-sync": "The split brain is resolved: {discarded} is in sync with {kept}.",

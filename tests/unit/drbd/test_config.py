@@ -48,6 +48,16 @@ def test_drbd_9_has_fencing_in_the_net_section() -> None:
     assert format_settings(examine_output("r1", dump, "").missing, HBCTL)[0] == "net { fencing resource-and-stonith; }"
 
 
+def test_auto_promote_of_drbd_9_is_reported_until_it_is_off_in_the_files_and_the_kernel() -> None:
+    default = read_output("dump-9")
+    off = default.replace("    net {", "    options { auto-promote no; }\n    net {")
+    running = 'resource "r0" { options { %s } _this_host { node-id 0; } }'
+    assert examine_output("r0", default, "").promotes_on_open
+    assert examine_output("r0", off, running % "").promotes_on_open
+    assert not examine_output("r0", off, running % "auto-promote no;").promotes_on_open
+    assert not examine_output("r0", PROTECTED, read_output("show-protected")).promotes_on_open
+
+
 def test_inherited_options_count_and_the_secret_is_not_reported() -> None:
     dump = read_output("dump-8.4-inherited")
     report = examine_output("r0", dump, read_output("show-unsafe"))

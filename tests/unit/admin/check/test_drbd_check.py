@@ -116,6 +116,7 @@ def test_host_problems_are_reported(tmp_path: Path) -> None:
     assert list_codes(directory) == []
     assert list_codes(directory, replace(GOOD, hosts=("node1", "node3"))) == ["other-hosts"]
     assert list_codes(directory, replace(GOOD, promotes_at_boot=True)) == ["promoted-at-boot"]
+    assert list_codes(directory, replace(GOOD, promotes_on_open=True)) == ["auto-promote"]
     config = load(directory)
     (problem,) = diagnose_groups(config, config.groups, {"r0": GOOD}, directory, disabled={"r0"})
     assert problem.code == "drbd-check-not-enabled"
