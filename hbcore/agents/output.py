@@ -23,6 +23,7 @@ from hbcore.redact import KNOWN_SECRETS, redact_secrets
 
 TAIL_BYTES = 64 << 10  # how much of the end of the output is kept
 MAX_FILE_BYTES = 1 << 20  # a larger output file is emptied
+MAX_SUMMARY_CHARS = 300
 _MAX_NAME_CHARS = 200
 _SUMMARY_SCAN_CHARS = 4096  # how much of the end of the output a summary is taken from
 
@@ -45,7 +46,7 @@ def sanitize(raw: bytes) -> str:
     return (text.translate(deletions) if deletions else text).strip()
 
 
-def summarize_output(text: str, max_chars: int = 300) -> str:
+def summarize_output(text: str, max_chars: int = MAX_SUMMARY_CHARS) -> str:
     """Condense output to one line of at most `max_chars`, for a status or an event.
 
     The summary is the OCF agent's exit reason if there is one, and otherwise the last lines, without duplicates.

@@ -24,8 +24,8 @@ from dbus_fast.errors import DBusError
 from hbcore.agents import exit_status, orphans
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME
 from hbcore.agents.ocf import ACTIONS
-from hbcore.agents.output import summarize_output
 from hbcore.agents.systemd_socket import SOCKET_PATH, run_request
+from hbcore.agents.unit_journal import QueryRunner, read_summary
 from hbcore.model.events import OperationOutcome
 
 SYSTEMD_NAME = "org.freedesktop.systemd1"
@@ -53,7 +53,6 @@ SURVIVOR_CODES = ("unit-hangs", "unit-survives")  # systemd considers the unit s
 # Errors of GetUnitProcesses that count as "no processes": the unit is not loaded, or systemd is older than 233.
 NO_PROCESS_ERRORS = (NO_SUCH_UNIT, "org.freedesktop.DBus.Error.UnknownMethod")
 
-QueryRunner = Callable[..., Awaitable[bytes | None]]  # like `hbcore.host.process.run.capture_output`
 UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, message code, arguments
 
 
@@ -393,7 +392,7 @@ class SystemdDriver:
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
-        summary = await self._summarize_journal(unit, queued_at)
+        summary = await read_summary(self._run_query, unit, queued_at) if self._run_query else ""
         return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "output": summary}
 
     async def _prevent_deadlock(self, method: str, unit: str) -> None:
@@ -444,17 +443,6 @@ class SystemdDriver:
                 with contextlib.suppress(DBusError):  # PropagatesStopTo needs systemd 249
                     pending |= set(await self._read_property(name, dependency)) - found - excluded
         return found - {unit}
-
-    async def _summarize_journal(self, unit: str, since: float) -> str:
-        """Return a summary of the unit's last journal lines, or "" if they cannot be read.
-
-        Lines before `since`, in Unix seconds, are left out, because they may name the cause of an earlier failure.
-        """
-        if self._run_query is None:
-            return ""
-        options = ("--quiet", "--output=cat", "--no-pager", "--lines=10", f"--since=@{since:.6f}")
-        text = await self._run_query("journalctl", *options, f"--unit={unit}")
-        return summarize_output((text or b"").decode("utf-8", "replace"))
 
     async def _install_drop_in(self, unit: str) -> None:
         """Write the unit's drop-in and reload systemd, unless the drop-in is up to date.
