@@ -7,6 +7,7 @@ import json
 import re
 import subprocess
 import sys
+import tomllib
 from itertools import pairwise
 from pathlib import Path
 
@@ -62,6 +63,14 @@ def test_lock_file_does_not_depend_on_the_python_version() -> None:
     """One library directory must serve every supported Python version."""
     pins = re.findall(r"^\S+==.*$", (ROOT / "requirements.lock").read_text(), re.MULTILINE)
     assert pins and not [pin for pin in pins if "python_version" in pin or "python_full_version" in pin]
+
+
+def test_lower_bounds_of_the_libraries_are_the_tested_versions() -> None:
+    """An older library may import and still fail in use, as Textual 6 does at the first render."""
+    pins = dict(re.findall(r"^(\S+)==(\S+)", (ROOT / "requirements.lock").read_text(), re.MULTILINE))
+    requirements = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    bounds = dict(re.split("[>~]=", requirement) for requirement in requirements)
+    assert bounds == {name: pins[name] for name in bounds}
 
 
 def test_install_service_does_nothing_in_a_packaged_installation(
