@@ -66,6 +66,7 @@ def load_softdog(device: str, root: Path = ROOT) -> bool:
         return False
     before = devices.list_watchdogs(root)
     # Some kernels default to nowayout=1. The last value counts, so this also overrides modprobe.d.
+    # Ubuntu blacklists softdog, which modprobe ignores for a module's own name unless it gets --use-blacklist.
     if _run("modprobe", "--first-time", "softdog", "nowayout=0") is None:
         return False
     added = [name for name in devices.list_watchdogs(root) if name not in before]

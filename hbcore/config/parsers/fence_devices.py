@@ -29,7 +29,6 @@ from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_A
 from hbcore.redact import is_secret_name
 
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
-SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
 RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
 # The agents of ClusterLabs' fence-agents whose "off" powers a machine off, and that of `hbcore.lab`.
 POWER_AGENTS = frozenset({
@@ -118,7 +117,7 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
     options = {name: get_text(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():
-        if SECRET_OPTION.search(name) or is_secret_name(name):
+        if is_secret_name(name):
             report.error(get_line(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
             report.error(get_line(entries[name]), "fencing-value", option=name)

@@ -1,7 +1,8 @@
 """A fenced pair at default timing, in User Mode Linux guests with systemd: `fence add` provides the watchdog.
 
-The guests' own watchdog is of unknown make, so hbcored must load softdog. A guest that is reset stays down until the
-test boots it, like a server in its power-on self-test. Judged by which node answers for the address.
+The guests' own watchdog is of unknown make, so hbcored must load softdog, although it is blacklisted as in Ubuntu. A
+guest that is reset stays down until the test boots it, like a server in its power-on self-test. Judged by which node
+answers for the address.
 """
 
 from __future__ import annotations
@@ -42,6 +43,7 @@ status) [ ! -e /run/host/peer-is-off ] || exit 2 ;;
 esac
 """
 START = f"""{LOAD_MODULES % ""}cp /run/host/fence_guest /usr/sbin/ && mkdir -p /var/log /run/state
+mkdir -p /etc/modprobe.d && echo blacklist softdog >/etc/modprobe.d/blacklist.conf
 if [ -e /run/host/disk.tar ]; then tar -C /run -xf /run/host/disk.tar; else {COPY_CONFIG}; fi
 {HBCTL} system install service >/dev/null
 mkdir -p /etc/systemd/system/hbcored.service.d

@@ -59,6 +59,12 @@ def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
     assert [problem.code for problem in problems] == ["fencing-storage-duplicate"]
 
 
+@pytest.mark.parametrize("name", ["password_script", "passwd_script", "snmp_priv_passwd_script"])
+def test_script_that_prints_a_password_is_an_ordinary_option(name: str) -> None:
+    parsed, problems = hbcore_yaml.parse(f"{HEAD}  node1: {{agent: fence_apc_snmp, {name}: /root/print-password}}\n")
+    assert problems == () and parsed.fencing[0].options == ((name, "/root/print-password"),)
+
+
 @pytest.mark.parametrize(
     ("line", "code"),
     [
