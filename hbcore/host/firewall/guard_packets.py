@@ -171,7 +171,7 @@ class PacketRenewer:
 
 
 def _build_chain(family: int, token_ms: int, timeouts_ms: Sequence[int]) -> NftChain:
-    """Build the base chain of one table. All other traffic leaves it at the first or second rule."""
+    """Build the base chain of one table. Other traffic leaves it at the first rules."""
 
     def match_mark(mark: int) -> NftRule:
         return nftables.load_meta(nftables.MARK), nftables.compare(EQUAL, struct.pack("=I", mark))
@@ -181,24 +181,27 @@ def _build_chain(family: int, token_ms: int, timeouts_ms: Sequence[int]) -> NftC
 
     rules = [accept_unless(nftables.IIF, struct.pack("=I", _LOOPBACK_INDEX))]
     if family == ARP:
-        alive, load_nonce = ARP_ALIVE, nftables.load_payload(NETWORK, 14, 4)
-        is_ours: NftRule = ()
+        alive = ARP_ALIVE
+        load_nonce: NftRule = (nftables.load_payload(NETWORK, 14, 4),)
         load_keys: list[NftRule] = [(nftables.load_payload(NETWORK, 2, 2),)]
     else:
-        rules.append(accept_unless(nftables.L4PROTO, bytes([_IP_PROTOCOL])))
-        load_version = nftables.load_meta(nftables.NFPROTO)
-        alive, load_nonce = INET_ALIVE, nftables.load_payload(NETWORK, 12, 4)
-        is_ours = load_version, nftables.compare(EQUAL, nftables.IPV4)
+        alive, load_version = INET_ALIVE, nftables.load_meta(nftables.NFPROTO)
+        rules += accept_unless(nftables.L4PROTO, bytes([_IP_PROTOCOL])), accept_unless(nftables.NFPROTO, nftables.IPV4)
+        # nft lists the address by its name only in a rule that matches the IP version itself.
+        load_nonce = load_version, nftables.compare(EQUAL, nftables.IPV4), nftables.load_payload(NETWORK, 12, 4)
         # The host may have IPv6 disabled, so the IPv4 packet also updates the key for IPv6. That key is computed,
         # because older versions of nft list a constant key in a form that they cannot load.
         load_keys = [(load_version,), (load_version, nftables.xor(bytes([nftables.IPV4[0] ^ nftables.IPV6[0]])))]
-    add_nonce = nftables.update_set(_NONCES[family].name, token_ms)
-    rules.append((*match_mark(_BEGIN_MARK | token_ms), *is_ours, load_nonce, add_nonce, nftables.drop()))
-    is_valid = (*is_ours, load_nonce, nftables.lookup(_NONCES[family].name), *load_keys[0], nftables.lookup(alive.name))
-    add_receipt = load_nonce, nftables.update_set(_RECEIPTS[family].name, _RECEIPT_TIMEOUT_MS)
+    add_nonce = *load_nonce, nftables.update_set(_NONCES[family].name, token_ms)
+    add_receipt = *load_nonce, nftables.update_set(_RECEIPTS[family].name, _RECEIPT_TIMEOUT_MS)
+    rules += [
+        (*match_mark(_BEGIN_MARK | token_ms), *add_nonce, nftables.drop()),
+        (*load_nonce, nftables.lookup(_NONCES[family].name, inverted=True), nftables.accept()),
+        (*load_keys[0], nftables.lookup(alive.name, inverted=True), nftables.drop()),
+    ]
     for ms in timeouts_ms:
         updates = (step for load_key in load_keys for step in (*load_key, nftables.update_set(alive.name, ms)))
-        rules.append((*match_mark(_EXTEND_MARK | ms), *is_valid, *updates, *add_receipt, nftables.drop()))
+        rules.append((*match_mark(_EXTEND_MARK | ms), *updates, *add_receipt, nftables.drop()))
     return NftChain(family, _CHAIN, _HOOKS[family], _PRIORITY, tuple(rules))
 
 
