@@ -161,7 +161,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         critical_incidents: The titles of the critical incidents that hbcored sees.
         files: The digests of the configuration files.
         mounts: The groups' file systems; none on a witness.
-        audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
+        audited: Whether auditd logs every nftables commit, of which hbcored can make 20 per second.
         large_set: The table and name of an nftables set that is large enough to delay heartbeats, or "".
         unchecked: What could not be determined. The other fields prove nothing about it.
     """

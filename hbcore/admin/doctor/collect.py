@@ -332,7 +332,7 @@ def find_held_groups(config: ClusterConfig, node: str, local_ips: set[str]) -> I
 def is_netfilter_audited(root: Path, running: set[str]) -> bool:
     """True if auditd is running and has no rule for NETFILTER_CFG, so that it logs every nftables commit.
 
-    hbcored commits to nftables 20 times per second to renew the leases of its addresses. Logging that would flood the
+    Where hbcored cannot renew its leases with packets, it commits 20 times per second. Logging that would flood the
     audit log, which would then cover only two hours. An `exclude` rule for NETFILTER_CFG prevents this (auditctl(8)).
     """
     rules = "".join(read_text(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))

@@ -101,8 +101,8 @@ class Guard:
         self._shared_generation = 0  # the ruleset generation for which the cache is valid
         self._alive_ms = 0  # the timeout with which a transaction last added the `alive` elements
         self._packets: PacketRenewer | None = None
-        self._packets_refused = False  # the kernel lacks something that they need
-        self._packets_usable: bool | None = None  # at `_shared_generation`; None if their rules must be checked
+        self._packets_refused = False  # the kernel has rejected the rules for packets
+        self._has_packet_rules = False  # they are known to be intact at `_shared_generation`
         self._socket: NftSocket | None = None
         try:
             self._socket = NftSocket()
@@ -273,40 +273,35 @@ class Guard:
     def prepare_packet_renewals(self, timing: LeaseTiming) -> None:
         """Install the rules for renewals by packets, if any leases share a timeout and the rules are missing.
 
-        That can take 15 ms, so call this just after a renewal. A failure only means that packets are not used.
+        That can take 15 ms, so call this just after a renewal. A failure only means that packets are not used. `timing`
+        must be the same in each call.
         """
-        if (
-            self._packets_refused
-            or self._packets_usable is not None
-            or not (self._shared and any(self._shared.values()))
-        ):
+        if self._packets_refused or self._has_packet_rules or not (self._shared and any(self._shared.values())):
             return
         with contextlib.suppress(OSError):
             packets = self._packets = self._packets or PacketRenewer(timing, self._query)
-            if packets.is_supported() and not packets.is_installed():
-                if rejections := self._commit(packets.build_installation()):
+            if not packets.is_installed():
+                if self._commit(packets.build_installation()):
                     # Each rejection delays the renewals by 16 ms, so only a concurrent change is worth another try.
-                    self._packets_refused = packets.is_supported() or rejections[0].code != errno.ENOENT
+                    self._packets_refused = self._has_structure()
                     return
                 packets.record_installation()
             self._read_shared_elements()
-            self._packets_usable = packets.is_supported() and packets.is_installed()
+            self._has_packet_rules = packets.is_installed()
 
     def begin_packet_renewal(self, leases: Collection[LeasedAddresses]) -> RenewalResult:
         """Like `begin_renewal`, with a packet. It is FAILED unless exactly these leases share one timeout."""
-        addresses = tuple(leases)
+        addresses, packets = tuple(leases), self._packets
+        if packets is None or not self._has_packet_rules or self._shared is None:
+            return RenewalResult.FAILED
         with contextlib.suppress(OSError):
-            if not (self._packets and self._shared and self._packets_usable):
-                return RenewalResult.FAILED
-            if not guard_update.are_exactly_shared(addresses, self._shared) or not self._packets.add_token():
-                return RenewalResult.FAILED
-            # The ruleset is checked after the token was added, because a later reload deletes the token.
-            shared = self._read_shared_elements()
-            self.ruleset_unchanged = self._shared_generation == self._generation
-            if self._packets_usable is None and self._packets.is_installed():
-                self._packets_usable = True
-            if self._packets_usable and guard_update.are_exactly_shared(addresses, shared):
-                return RenewalResult.DONE
+            if guard_update.are_exactly_shared(addresses, self._shared) and packets.add_token():
+                # The cache is validated after the token was added, because a later reload deletes the token.
+                shared = self._read_shared_elements()
+                self.ruleset_unchanged = self._shared_generation == self._generation
+                self._has_packet_rules = self._has_packet_rules or packets.is_installed()
+                if self._has_packet_rules and guard_update.are_exactly_shared(addresses, shared):
+                    return RenewalResult.DONE
         return RenewalResult.FAILED
 
     def commit_packet_renewal(self, updates: Collection[GateUpdate]) -> RenewalResult:
@@ -348,7 +343,7 @@ class Guard:
         if self._shared is None or generation != self._shared_generation:
             self._shared = {nft_set: self._read_static_keys(nft_set) for nft_set in SHARED_BY_OPEN.values()}
             self._shared_generation = generation
-            self._packets_usable = None
+            self._has_packet_rules = False
         return self._shared
 
     def _alive_outlasts_token(self, lease: LeasedAddresses) -> bool:
@@ -558,9 +553,9 @@ class Guard:
 
     def _verify_structure(self) -> bool:
         for message in guard_ruleset.build_tables() + guard_ruleset.build_sets_and_chains():
-            bodies = self._query(nftables.get_object(message))
-            accepted = guard_ruleset.list_equivalents(message)
-            if not any(nftables.has_attributes(body, equivalent.body) for body in bodies for equivalent in accepted):
+            if not any(
+                nftables.has_attributes(body, message.body) for body in self._query(nftables.get_object(message))
+            ):
                 return False
         for chain in guard_ruleset.CHAINS:
             actual = self._query(nftables.get_rules(chain.family, TABLE, chain.name))

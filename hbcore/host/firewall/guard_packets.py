@@ -27,7 +27,6 @@ import struct
 from collections.abc import Callable, Sequence
 
 from hbcore.host.firewall.guard_ruleset import (
-    ALIVE_KEYS,
     ARP_ALIVE,
     FAMILIES,
     INET_ALIVE,
@@ -67,15 +66,10 @@ _DESTINATION = bytes((127, 0, 0, 1))
 
 
 class PacketRenewer:
-    """The rules and the socket for renewals by packets. Methods raise OSError if a packet or a query fails.
-
-    Attributes:
-        timing: The timing for which the rules are built.
-    """
+    """The rules and the socket for renewals by packets. Methods raise OSError if a packet or a query fails."""
 
     def __init__(self, timing: LeaseTiming, query: Callable[[NftMessage], list[bytes]]) -> None:
         """Open the socket. `query` runs an nftables request; see `NftSocket.query`."""
-        self.timing = timing
         self._query = query
         self._token_ms = timing.token_ns // MS
         self._step_ms = max(1, timing.keepalive_ns // STEPS_PER_INTERVAL // MS)
@@ -94,16 +88,6 @@ class PacketRenewer:
 
     def close(self) -> None:
         self._socket.close()
-
-    def is_supported(self) -> bool:
-        """True if the `alive` sets are dynamic. Those that release 1.0.0 has created are not.
-
-        The kernel would update them anyway. But nft makes a set dynamic when it loads a rule that updates it, so a
-        saved ruleset would then conflict with the one in the kernel.
-        """
-        with suppress_enoent():
-            return all(self._has_object(nft_set.build_message()) for nft_set in ALIVE_KEYS)
-        return False
 
     def is_installed(self) -> bool:
         """True if the rules are unchanged since `record_installation`."""
@@ -165,9 +149,6 @@ class PacketRenewer:
         with suppress_enoent():
             return bool(self._query(nft_set.get_element(key)))
         return False
-
-    def _has_object(self, message: NftMessage) -> bool:
-        return any(nftables.has_attributes(body, message.body) for body in self._query(nftables.get_object(message)))
 
 
 def _build_chain(family: int, token_ms: int, timeouts_ms: Sequence[int]) -> NftChain:

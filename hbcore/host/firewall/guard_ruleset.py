@@ -22,7 +22,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import (
@@ -122,8 +121,10 @@ SHARED_BY_OPEN = {
 }
 
 # A lookup key must come from the packet, so `alive` has an element for each value of a field that every packet has.
-ARP_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS, dynamic=True)
-INET_ALIVE = NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS, dynamic=True)
+# Rules update these sets (`guard_packets`), which the kernel allows for any set with timeouts. They are not declared
+# dynamic, because a release that expects other flags would rebuild the tables and end all leases.
+ARP_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS)
+INET_ALIVE = NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS)
 ALIVE_KEYS = {ARP_ALIVE: frozenset([_ARP_FOR_IPV4]), INET_ALIVE: frozenset([IPV4, IPV6])}
 
 IPV4_SETS = IpVersionSets(_ARP_GATED, _GATED4, (ARP_OPEN, OPEN4), NftSet(INET, "token4", 4, _TOKEN_TIMEOUT_MS))
@@ -281,14 +282,6 @@ def build_tables(name: str = TABLE) -> list[NftMessage]:
 
 def build_sets_and_chains(name: str = TABLE) -> list[NftMessage]:
     return [nft_set.build_message(name) for nft_set in ALL_SETS] + [chain.build_message(name) for chain in CHAINS]
-
-
-def list_equivalents(message: NftMessage) -> list[NftMessage]:
-    """Return the definitions that an existing object may have, given the message that would create it.
-
-    Release 1.0.0 created `alive` without the flag `dynamic`. Replacing the set in an upgrade would end its leases.
-    """
-    return [message, *(replace(s, dynamic=False).build_message() for s in ALIVE_KEYS if s.build_message() == message)]
 
 
 def build_rules(chain: NftChain, name: str = TABLE) -> list[NftMessage]:

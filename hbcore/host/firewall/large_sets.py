@@ -1,7 +1,7 @@
-"""Find nftables sets that are so large that loading them delays the guard's renewals (docs/decisions/0004).
+"""Find nftables sets that are so large that loading them can delay the guard's renewals (docs/decisions/0004).
 
 Neither nft nor `NftSocket` can count their elements. Both begin again whenever the ruleset changes, and the guard
-changes it 20 times per second. An approximate count is enough here, so such changes are ignored.
+can change it 20 times per second. An approximate count is enough here, so such changes are ignored.
 """
 
 from __future__ import annotations

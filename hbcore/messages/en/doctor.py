@@ -31,10 +31,10 @@ MESSAGES: dict[str, str] = {
     "dr-two-managers": "Pacemaker is running, but hbcored is configured too; they would compete for the same resources",
     "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
     "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
-    "dr-large-set": "nftables has very large sets, such as `{name}`. Loading them pauses heartbeats, which can cause "
-    "a failover, and nft can hang while it reads them",
-    "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
-    "older than a few hours are lost",
+    "dr-large-set": "nftables has very large sets, such as `{name}`. Loading them can pause heartbeats, which may "
+    "cause a failover",
+    "dr-audit-flood": "auditd logs every change to hbcored's nftables rules, and there can be 20 per second. That "
+    "would flood the audit log, so that records older than a few hours are lost",
     "dr-tunnel-port-blocked": "cannot connect to TCP port {port} of {other} ({address}): {reason}. Changes of the "
     "configuration need that port; a firewall may block it",
     "dr-peer-is-self": "the peer's address leads back to {node} itself: both ends report the same MAC addresses",

@@ -139,9 +139,24 @@ def test_externally_closed_gate_expires_the_lease_and_reopens_on_peer_contact(c:
 
 
 @pytest.mark.slow
+@pytest.mark.needs("iptables-nft")
+def test_iptables_save_finishes_on_the_owner_of_an_address(c: Cluster) -> None:
+    """It begins again after every change of the ruleset, and needs longer than a lease for this many chains."""
+    count = 20_000 if os.geteuid() == 0 else 200  # unprivileged iptables cannot enlarge its socket buffer
+    chains = [f":service{n} - [0:0]" for n in range(count // 5)]
+    rules = [f"-A service{n // 5} -p tcp --dport {n + 1} -j ACCEPT" for n in range(count)]
+    (c.directory("node1", "config") / "many.rules").write_text("\n".join(["*filter", *chains, *rules, "COMMIT\n"]))
+    assert c.run("node1", "iptables-nft-restore", "/etc/ha.d/many.rules", timeout=60).code == 0
+    reset_cluster(c)
+    saved = c.run("node1", "sh", "-c", "timeout 15 iptables-nft-save | grep -c ^-A", timeout=60)
+    assert c.run("node1", "nft", "delete table ip filter", timeout=60).code == 0
+    assert saved.out.strip() == str(count)
+
+
+@pytest.mark.slow
 @pytest.mark.needs("nft")
 def test_loading_a_large_ruleset_on_the_owner_causes_no_split_brain(c: Cluster) -> None:
-    """Loading 200,000 elements locks nftables and delays renewals. Lease expiry and takeover are allowed."""
+    """Loading 200,000 elements delays any renewal that needs a transaction. Lease expiry and takeover are allowed."""
     count = 200_000 if os.geteuid() == 0 else 2_000  # unprivileged nft cannot enlarge its socket buffer
     elements = ",".join(f"10.{n >> 16}.{n >> 8 & 255}.{n & 255}" for n in range(count))
     text = f"table ip foreign {{\nset many {{\ntype ipv4_addr;\nelements = {{ {elements} }}\n}}\n}}\n"

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.host import clock
-from hbcore.host.firewall import guard_packets, guard_ruleset
+from hbcore.host.firewall import guard_packets
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.firewall.guard_packets import PacketRenewer
 from hbcore.host.netlink import nftables
@@ -210,14 +210,6 @@ def test_saved_ruleset_with_the_rules_for_packets_can_be_loaded() -> None:
         assert "update @alive" in saved
         subprocess.run([NFT, "-f", "-"], input=prefix + saved, text=True, check=True)
         assert not pulse.is_intact() and pulse.rebuild() == ""
-
-
-@in_namespace
-def test_tables_of_release_1_0_0_are_kept_and_renewed_by_transactions() -> None:
-    assert NftSocket().commit([guard_ruleset.list_equivalents(m)[-1] for m in guard_ruleset.build_ruleset()]) == []
-    pulse = start_pulse()
-    renew_group(pulse)
-    assert pulse.is_intact() and "dynamic" not in ruleset()
 
 
 @in_namespace
