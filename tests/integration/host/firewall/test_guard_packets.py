@@ -110,8 +110,8 @@ def test_routine_renewals_leave_the_generation_unchanged() -> None:
 def test_packets_renew_a_lease_with_ipv6_disabled() -> None:
     Path("/proc/sys/net/ipv6/conf/all/disable_ipv6").write_text("1")
     guard = share_lease(Guard(), V4)
-    assert renew(guard, V4, ns=20 * SECOND) is DONE
-    assert nft("list set inet hbcore_guard alive").count("expires 1") == 2, "a transaction expects both keys"
+    assert renew(guard, V4, ns=30 * SECOND) is DONE
+    assert nft("list set inet hbcore_guard alive").count("expires 2") == 2, "a transaction expects both keys"
 
 
 @in_namespace
