@@ -163,6 +163,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         mounts: The groups' file systems; none on a witness.
         audited: Whether auditd logs every nftables commit, of which hbcored can make 20 per second.
         large_set: The table and name of an nftables set that is large enough to delay heartbeats, or "".
+        listing_obstructed: Whether the guard changes nftables too often for iptables-save to list all rules.
         unchecked: What could not be determined. The other fields prove nothing about it.
     """
 
@@ -192,4 +193,5 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     mounts: Annotated[list[MountFact], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
     large_set: BoundedText = ""
+    listing_obstructed: bool = False
     unchecked: Annotated[list[UncheckedFact], Meta(max_length=MAX_ITEMS)] = []

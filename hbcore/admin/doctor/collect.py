@@ -120,7 +120,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         mounts=scan_mounts(config.groups, root)[:MAX_ITEMS],
     )
     facts = _add_ports(facts, config, status, root)
-    return _add_large_set(facts, config)
+    return _add_large_ruleset(facts, config)
 
 
 def _add_unchecked(facts: NodeFacts, item: UncheckedFact) -> NodeFacts:
@@ -176,12 +176,13 @@ def _add_ports(facts: NodeFacts, config: ClusterConfig, status: ClusterStatus | 
     return replace(facts, failed_connections=find_failed_connections(addresses, ports)[:MAX_ITEMS])
 
 
-def _add_large_set(facts: NodeFacts, config: ClusterConfig) -> NodeFacts:
-    """Add an nftables set that could delay this node's guard."""
+def _add_large_ruleset(facts: NodeFacts, config: ClusterConfig) -> NodeFacts:
+    """Add the parts of the nftables ruleset that are large enough to conflict with this node's guard."""
     if not any(group.is_gated and facts.node in group.prefer for group in config.groups):
         return facts
     try:
-        return replace(facts, large_set=large_sets.find_large_set()[:MAX_TEXT_CHARS])
+        large_set = large_sets.find_large_set()[:MAX_TEXT_CHARS]
+        return replace(facts, large_set=large_set, listing_obstructed=large_sets.is_listing_obstructed())
     except OSError:
         return _add_unchecked(facts, UncheckedFact("sets"))
 

@@ -72,6 +72,8 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
         yield _make_warning(facts, "audit-flood", "audit-flood")
     if facts.large_set:
         yield _make_warning(facts, "large-set", "large-set", name=facts.large_set)
+    if facts.listing_obstructed:
+        yield _make_warning(facts, "many-rules", "many-rules")
     yield from _diagnose_hostname(facts)
     yield from _diagnose_services(facts)
     for manager in facts.managers:

@@ -1,11 +1,12 @@
-"""Find nftables sets that are so large that loading them can delay the guard's renewals (docs/decisions/0004).
+"""Find nftables sets and rules that are numerous enough to conflict with the guard (docs/decisions/0004).
 
-Neither nft nor `NftSocket` can count their elements. Both begin again whenever the ruleset changes, and the guard
+Neither nft nor `NftSocket` can count them. Both begin again whenever the ruleset changes, and the guard
 can change it 20 times per second. An approximate count is enough here, so such changes are ignored.
 """
 
 from __future__ import annotations
 
+import itertools
 import socket
 from collections import Counter
 from collections.abc import Iterator
@@ -13,12 +14,15 @@ from collections.abc import Iterator
 from hbcore.host.firewall import guard_ruleset
 from hbcore.host.netlink import codec, nftables
 from hbcore.host.netlink.nftables import NftMessage, NftReply
+from hbcore.host.netlink.nftables_socket import suppress_enoent
 
 LARGE_ELEMENT_COUNT = 20_000  # the kernel stores a network as two; measured in docs/reference/network.md
+LARGE_RULE_COUNT = 5000  # iptables-save then needs several seconds to get between two renewals
 TIMEOUT_S = 3.0
 
 # From linux/netlink.h and linux/netfilter/nf_tables.h
 _NETLINK_NETFILTER = 12
+_NFT_MSG_GETRULE = 7
 _NFT_MSG_GETSET = 10
 _NFTA_SET_TABLE = 1
 _NFTA_SET_NAME = 2
@@ -47,6 +51,19 @@ def find_large_set() -> str:
             if counts.total() >= LARGE_ELEMENT_COUNT:
                 return counts.most_common(1)[0][0]
     return ""
+
+
+def is_listing_obstructed() -> bool:
+    """True if the guard renews a lease by transactions, and there are too many rules to list between two of them.
+
+    A lease that has its own timeout, in an `open` set, cannot be renewed by packets. Raises OSError on failure.
+    """
+    with suppress_enoent():
+        replies = (reply for nft_set in guard_ruleset.SHARED_BY_OPEN for reply in _dump(nft_set.get_elements()))
+        if any(nftables.parse_keys(reply.body) for reply in replies):
+            rules = _dump(NftMessage(_NFT_MSG_GETRULE, codec.NLM_F_DUMP, socket.AF_UNSPEC, b""))
+            return next(itertools.islice(rules, LARGE_RULE_COUNT - 1, None), None) is not None
+    return False
 
 
 def _read_name(reply: NftReply, attribute: int) -> str:

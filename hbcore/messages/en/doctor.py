@@ -33,6 +33,8 @@ MESSAGES: dict[str, str] = {
     "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
     "dr-large-set": "nftables has very large sets, such as `{name}`. Loading them can pause heartbeats, which may "
     "cause a failover",
+    "dr-many-rules": "the firewall has thousands of rules, and `iptables-save` may never finish reading them. The "
+    "leases of this node's groups end at different times, so hbcored changes nftables 20 times per second",
     "dr-audit-flood": "auditd logs every change to hbcored's nftables rules, and there can be 20 per second. That "
     "would flood the audit log, so that records older than a few hours are lost",
     "dr-tunnel-port-blocked": "cannot connect to TCP port {port} of {other} ({address}): {reason}. Changes of the "
@@ -120,6 +122,8 @@ MESSAGES: dict[str, str] = {
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-large-set": "keep the list in an ipset (`iptables -m set`) instead, or set `guard: off` in hbcore.yaml, "
+    "which opens protection gap H6 (docs/reference/network.md)",
+    "fix-many-rules": "run groups that use different networks on different nodes, or set `guard: off` in hbcore.yaml, "
     "which opens protection gap H6 (docs/reference/network.md)",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",

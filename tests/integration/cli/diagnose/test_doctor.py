@@ -233,6 +233,7 @@ def test_two_healthy_nodes_have_no_findings() -> None:
     ("changed", "code", "fix"),
     [
         ({"large_set": "filter blocked"}, "large-set", "ipset"),
+        ({"listing_obstructed": True}, "many-rules", "different nodes"),
         ({"audited": True}, "audit-flood", "-a never,exclude -F msgtype=NETFILTER_CFG"),
         ({"daemon_running": False}, "daemon-stopped", "systemctl enable --now hbcored"),
         ({"enabled_at_boot": False}, "daemon-not-enabled", "systemctl enable hbcored"),

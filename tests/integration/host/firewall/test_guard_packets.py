@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.host import clock
-from hbcore.host.firewall import guard_packets
+from hbcore.host.firewall import guard_packets, large_sets
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.firewall.guard_packets import PacketRenewer
 from hbcore.host.netlink import nftables
@@ -210,6 +210,19 @@ def test_saved_ruleset_with_the_rules_for_packets_can_be_loaded() -> None:
         assert "update @alive" in saved
         subprocess.run([NFT, "-f", "-"], input=prefix + saved, text=True, check=True)
         assert not pulse.is_intact() and pulse.rebuild() == ""
+
+
+@in_namespace
+def test_many_rules_are_reported_only_while_a_lease_needs_transactions() -> None:
+    with patch.object(large_sets, "LARGE_RULE_COUNT", 150):  # unprivileged nft cannot load many more
+        assert not large_sets.is_listing_obstructed()
+        guard = share_lease(Guard(), V4)
+        open_gates(guard, OTHER4)
+        assert not large_sets.is_listing_obstructed()
+        nft("add table ip filter; add chain ip filter input" + "; add rule ip filter input accept" * 150)
+        assert large_sets.is_listing_obstructed()
+        assert close_gates(guard, [OTHER4]) is DONE
+        assert not large_sets.is_listing_obstructed()
 
 
 @in_namespace
