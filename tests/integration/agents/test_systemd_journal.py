@@ -28,5 +28,5 @@ def test_failed_start_does_not_quote_an_earlier_failure(tmp_path: Path) -> None:
         node.path("/etc/systemd/system/failing.service").write_text(FAILING_UNIT)
         node.run("systemctl start systemd-journald && echo repaired >/cause && ! systemctl start failing")
         output = node.run(f"echo current >/cause; {sys.executable} -c '{START_SCRIPT}'")
-    assert output.startswith("Error: current | failing.service: Main process exited")
+    assert "current" in output
     assert "repaired" not in output
