@@ -6,7 +6,7 @@ gate, which is open (traffic passes) while the lease is valid, and closed (traff
 installs a closed gate before it adds an address. Pulse opens the gate and keeps renewing the lease.
 
 `guard_ruleset` defines the tables, `guard_update` plans the set changes of a renewal, and `guard` applies both through
-netlink.
+netlink. `guard_packets` performs routine renewals without changing the ruleset.
 
 `inspect_nftables` is independent of the guard. It predicts whether the host's firewall would drop heartbeats or
 connections between nodes, and `inspect_iptables` supplies it with the rules of iptables-legacy.
