@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import re
 from pathlib import Path
 
 import pytest
@@ -132,10 +133,16 @@ def test_promotion_that_would_not_happen_now_is_refused(c: SteppedCluster) -> No
     assert get_refusal(c.plan(Action(verb="group-move", group="dbs", node="c"))) == "pcmk-move-replica"
 
 
-def test_promotion_with_an_old_schema_asks_for_an_upgrade(c: SteppedCluster) -> None:
+def test_promotion_with_an_old_schema_works_or_asks_for_an_upgrade(c: SteppedCluster) -> None:
+    """The crm_resource of Pacemaker 2.1.5 writes the role Promoted, which that schema lacks."""
     c.start(DB)
-    c.path.write_text(c.path.read_text().replace("pacemaker-3.9", "pacemaker-3.0"))
-    assert get_refusal(c.plan(Action(verb="group-promote", group="dbs", node="b"))) == "pcmk-old-schema"
+    text = re.sub('validate-with="[^"]*"', 'validate-with="pacemaker-3.0"', c.path.read_text())
+    c.path.write_text(text.replace('role="Promoted"', 'role="Master"'))  # Pacemaker 3's crm_simulate has upgraded it
+    action = Action(verb="group-promote", group="dbs", node="b")
+    if c.run("crm_mon --version").startswith("Pacemaker 2."):
+        assert get_refusal(c.plan(action)) == "pcmk-old-schema"
+    else:
+        assert c.execute(action).ok and c.read_group("dbs").primaries == ["b"]
 
 
 @pytest.mark.parametrize("duration_s", [0, 3600])
@@ -281,6 +288,7 @@ def test_status_marks_the_instance_on_an_unfenced_lost_node(c: SteppedCluster) -
 def test_restart_is_refused_while_an_instance_is_on_an_unfenced_lost_node(c: SteppedCluster) -> None:
     c.start(DB)
     c.run("crm_attribute --name stonith-enabled --update true")
+    c.run("crm_attribute --name have-watchdog --update true")  # without any means of fencing, nothing would start
     c.run(f"crm_simulate --xml-file {c.path} --node-fail c --save-output {c.path}")
     assert get_refusal(c.plan(Action(verb="group-restart", group="dbs"))) == "pcmk-result-unclean"
     assert not get_refusal(c.plan(Action(verb="group-restart", group="dbs", resource="db@b")))
