@@ -8,12 +8,14 @@ length of the text, even for malicious input.
 
 from __future__ import annotations
 
+import base64
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 MASK = "****"
 MAX_KNOWN_SECRETS = 4096  # the oldest is forgotten first
 MIN_SUBSTRING_BYTES = 4  # a shorter secret is masked only as a whole word, or it would make all output unreadable
+MIN_TOKEN_CHARS = 8  # shorter text is masked only if it is known to be a secret
 _SECRET_WORD = "pass|pwd|secret|token|community|access_key|api_?key"  # matches anywhere in a name
 _SECRET_NAME = re.compile(_SECRET_WORD, re.IGNORECASE)
 # Names that contain such a word, but whose value is a switch, a number or the location of a secret.
@@ -36,6 +38,12 @@ _QUOTED = r""""(?:\\.|[^"\\])*"?|'(?:''|[^'])*'?"""
 _CONFIG_KEY = re.compile(r"""(?<![\w-])([\w-]+)(?:[ \t]{0,9}(=)[ \t]{0,9}|["']?:[ \t]{1,9})""")
 _CONFIG_WORD = re.compile(rf"{_QUOTED}|(?:(?!::[A-Za-z_][\w-]*=)\S)*")  # after "=" in haresources or ldirectord.cf
 _YAML_VALUE = re.compile(rf"{_QUOTED}|(?![{{\[])(?:(?!,\s*[\w-]+:\s|\}}+\s*$).)*")
+_MYSQL_CLIENT = re.compile(r"\b(?:mysql|mariadb)|\s-u|\s--user\b")
+_MYSQL_PASSWORD = re.compile(r"\s-p(?!\d+\b)(\S{6,})")  # not a port, nor a run of flags as in `ss -plnt`
+_SHARED_SECRET_PATH = re.compile(r"secrets/[\w.-]+\s*")  # the value under `secrets` names a file
+_PLAIN_ARGUMENT = re.compile(r"[a-z_-]+|[\d.:]+")
+_URL_PATH = re.compile(r"""(\bhttp: ['"]?)?(?<![\w+.-])[\w+.-]{1,32}://[^/\s]*/([^\s'"]*[^\s'",\]}])""")
+_TOKEN = re.compile(rf"[\w-]{{{MIN_TOKEN_CHARS}}}")
 _NOT_URL_SAFE = re.compile(rb"[^A-Za-z0-9_.~-]")
 
 
@@ -46,12 +54,14 @@ class SecretValues:
         self._spellings: dict[str, frozenset[bytes]] = {}  # by value; replaced as a whole, so threads can read it
 
     def add(self, *values: str) -> None:
-        """Mask these values from now on, also as the shell's `set -x` quotes them and in percent-encoding."""
+        """Mask these values from now on, also as the shell's `set -x` quotes them, percent-encoded and in base64."""
         for value in values:
             if value.strip() and value != MASK and value not in self._spellings:
                 raw = value.strip().encode("utf-8", "replace")
                 encoded = _NOT_URL_SAFE.sub(lambda match: b"%%%02X" % match[0][0], raw)
-                spellings = frozenset((raw, raw.replace(b"'", rb"'\''"), b" ".join(raw.split()), encoded))
+                spellings = frozenset(
+                    (raw, raw.replace(b"'", rb"'\''"), b" ".join(raw.split()), encoded, *_encode_base64(raw))
+                )
                 self._spellings = dict([*self._spellings.items(), (value, spellings)][-MAX_KNOWN_SECRETS:])
 
     def clear(self) -> None:
@@ -90,6 +100,16 @@ class SecretValues:
 
 # The secrets that this process has read from files (`hbcore.host.storage.secret_files`) or found in its configuration.
 KNOWN_SECRETS = SecretValues()
+
+
+def _encode_base64(secret: bytes) -> Iterator[bytes]:
+    """Yield what the base64 form of any text with this secret contains, such as an Authorization header.
+
+    Three bytes become four characters (RFC 4648), so there is one spelling for each offset. The characters at both ends
+    also depend on the neighboring bytes, and are left out.
+    """
+    for offset in range(3) if len(secret) >= MIN_TOKEN_CHARS else ():
+        yield base64.b64encode(bytes(offset) + secret)[(offset * 4 + 2) // 3 : (offset + len(secret)) * 4 // 3]
 
 
 def _find_spans(data: bytes, secret: bytes, cut_start: bool, cut_end: bool) -> Iterator[tuple[int, int]]:
@@ -141,6 +161,32 @@ def find_secrets(arguments: Iterable[str]) -> list[str]:
     return [value for value in dict.fromkeys(values) if value not in ("", MASK)]
 
 
+def has_command_secret(argv: Sequence[str]) -> bool:
+    """True if a command has a password that `find_secrets` recognizes, or `-pPASSWORD` as MySQL's clients take it.
+
+    A value that a shell will substitute does not count.
+    """
+    values = find_secrets(argv)
+    if client := _MYSQL_CLIENT.search(command := " ".join(argv)):
+        values += _MYSQL_PASSWORD.findall(command, client.end())
+    return any(not value.lstrip("\"'").startswith(("$", "`")) for value in values)
+
+
+def mask_arguments(argv: Sequence[str], output: str) -> str:
+    """Mask a command's own arguments in its output, which users can read who cannot read the configuration.
+
+    Programs quote their arguments in error messages, and any of them may be a token. Plain words, options, addresses
+    and paths are kept, because the message would be of no use without them.
+    """
+    values = SecretValues()
+    for argument in argv[1:]:
+        parts = (argument, argument.partition("=")[2], *(match[2] for match in _URL_PATH.finditer(argument)))
+        for part in parts:
+            if len(part) >= MIN_TOKEN_CHARS and not part.startswith("/") and not _PLAIN_ARGUMENT.fullmatch(part):
+                values.add(part)
+    return values.mask(output)
+
+
 def split_parameters(spec: str) -> list[str]:
     """Split `AGENT::NAME=VALUE::NAME=VALUE` before each name, so that a value may contain `::`."""
     return _NEXT_PARAMETER.split(spec)
@@ -169,7 +215,19 @@ def mask_config_line(line: str) -> str:
         ends_path = not key[2] and line.endswith(("/", "."), 0, key.start())  # as in "/etc/alerts.secret: not found"
         if key.start() >= index and is_secret_name(key[1]) and not ends_path:
             value = (_CONFIG_WORD if key[2] else _YAML_VALUE).match(line, key.end())
-            if value and value[0]:
+            if value and value[0] and (key[2] or not _SHARED_SECRET_PATH.fullmatch(value[0])):
                 pieces += [line[index : key.end()], MASK]
                 index = value.end()
     return _URL_PASSWORD.sub(rf"\1{MASK}@", "".join([*pieces, line[index:]]))
+
+
+def mask_shown_line(line: str) -> str:
+    """Like `mask_config_line`, but also mask each URL's path that is long enough to hold a token, as a webhook's does.
+
+    The URL of an `http` check is kept, because its path is what the reader has to verify.
+    """
+
+    def mask_path(match: re.Match[str]) -> str:
+        return match[0] if match[1] or not _TOKEN.search(match[2]) else match[0].removesuffix(match[2]) + MASK
+
+    return _URL_PATH.sub(mask_path, mask_config_line(line))

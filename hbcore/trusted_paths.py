@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import pwd
 import stat
 from collections.abc import Iterator
 from pathlib import Path
@@ -69,9 +70,12 @@ def make_directories(path: Path) -> None:
             pinned.mkdir(exist_ok=True)
 
 
-def find_replaceable(path: Path) -> Path | None:
-    """Return a file, link or directory through which another user can change what an existing path leads to."""
-    return next((step for step in _iter_traversed(path) if _is_writable_by_others(step.lstat())), None)
+def find_replaceable(path: Path, user: pwd.struct_passwd | None = None) -> Path | None:
+    """Return a file, link or directory through which another user can change what an existing path leads to.
+
+    `user` is trusted too, with its primary group, because it is the one that runs the file.
+    """
+    return next((step for step in _iter_traversed(path) if _is_writable_by_others(step.lstat(), user)), None)
 
 
 def resolve_trusted_links(path: str, links_left: int = MAX_LINKS) -> str:
@@ -135,12 +139,12 @@ def _has_trusted_owner(info: os.stat_result) -> bool:
     return info.st_uid in (0, root_uid, os.geteuid())
 
 
-def _is_writable_by_others(info: os.stat_result) -> bool:
-    """True if a user other than root and the current one can change the file, or replace the directory's entries."""
-    if not _has_trusted_owner(info):
+def _is_writable_by_others(info: os.stat_result, user: pwd.struct_passwd | None = None) -> bool:
+    """True if anyone but root, the current user and `user` can change the file, or replace the directory's entries."""
+    if not _has_trusted_owner(info) and not (user and user.pw_uid == info.st_uid):
         return True
     is_sticky_directory = stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_ISVTX
     if is_sticky_directory or stat.S_ISLNK(info.st_mode):
         return False
-    is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid())
+    is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid(), user and user.pw_gid)
     return bool(info.st_mode & stat.S_IWOTH) or is_group_writable

@@ -6,7 +6,7 @@ import difflib
 
 from hbcore.api.sanitize import sanitize_text
 from hbcore.file_text import decode_text, replace_invalid
-from hbcore.redact import mask_config_line
+from hbcore.redact import mask_shown_line
 
 MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 
@@ -23,4 +23,4 @@ def format_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> 
 
 def format_config_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
     """Like `format_diff`, for a configuration file. Passwords are masked."""
-    return [line[:1] + mask_config_line(line[1:]) for line in format_diff(before, after, old_label, new_label)]
+    return [line[:1] + mask_shown_line(line[1:]) for line in format_diff(before, after, old_label, new_label)]

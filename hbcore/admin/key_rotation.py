@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec.structs import replace
 
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_identity, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
@@ -85,6 +87,35 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     steps = [make_message("key-plan", nodes=names)]
     details = {"nodes": list(nodes.channels)}
     return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
+
+
+def add_rotation(removal: ChangePlan, connect: Callable[[], ClusterNodes]) -> ChangePlan:
+    """Return a plan that rotates the keys after the removal of a node, which would otherwise keep its powers.
+
+    The removal stands if the rotation fails, because it may be urgent and needs no SSH. The nodes then keep their
+    alarm; see `hbcore.daemon.monitors.key_holders`.
+
+    Args:
+        removal: The plan of the removal.
+        connect: Connects to the remaining nodes. It is called only after the removal, so that it leaves that node out.
+    """
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        result = removal.apply(on_progress)
+        others = [message for message in result.messages if message.code != "node-removed-has-keys"]
+        if others == result.messages:  # no node was removed
+            return result
+        try:
+            rotation = plan_rotation(connect()).apply(on_progress)
+        except ControlError as error:
+            rotation = ApplyResult(refusal=error.message)
+        if rotation.refusal is not None:
+            failure = make_message("node-keys-not-rotated", reason=rotation.refusal.coded)
+            return replace(result, messages=[*result.messages, failure])
+        return replace(result, messages=[*others, *rotation.messages])
+
+    steps = [*removal.preview.steps, make_message("node-step-rotate")]
+    return ChangePlan(replace(removal.preview, steps=steps), apply) if removal.preview.changed else removal
 
 
 def _list_witnesses(hosts: Mapping[str, HostFiles], nodes: ClusterNodes) -> Sequence[str]:

@@ -14,15 +14,14 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
+from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import VERSIONS_DIR, VersionStore
 from hbcore.messages import format_message
 from hbcore.messages.text_width import wrap_text
-from hbcore.model.keys import KEY_FILES
 from hbcore.trusted_paths import can_be_redirected, make_directories, open_path, pin_parent
 
 KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
 COMMENT_WIDTH = 100
-CONFIG_MODES: Mapping[str, int] = dict.fromkeys(KEY_FILES, 0o600)
 
 
 def format_comment(code: str, **args: object) -> list[str]:
@@ -43,13 +42,13 @@ def refuse_existing(directory: Path, other_names: Iterable[str] = ()) -> None:
 
 
 @contextlib.contextmanager
-def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, int] = CONFIG_MODES) -> Iterator[None]:
+def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, int] | None = None) -> Iterator[None]:
     """Create the directory and the files, and remove what was created if that or the `with` block fails.
 
     Args:
         directory: The directory.
         texts: The text of each file, by relative path. Only the owner has access to subdirectories.
-        modes: The permissions of the files that are not to have 0644.
+        modes: The permissions of the files that are not to be private.
 
     Raises:
         ControlError: A file exists or cannot be written.
@@ -65,7 +64,7 @@ def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, 
                     with pin_parent(directory / parent) as pinned:
                         pinned.mkdir(mode=0o700)
                     new_dirs.insert(0, directory / parent)
-            mode = modes.get(name, 0o644)
+            mode = (modes or {}).get(name, PRIVATE_MODE)
             fd = open_path(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
             written.append(directory / name)
             with os.fdopen(fd, "w", encoding="utf-8") as stream:

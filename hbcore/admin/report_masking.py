@@ -1,7 +1,7 @@
 """Remove the secrets from Pacemaker's configuration and logs before they are attached to a report.
 
 The logs quote earlier versions of the CIB, whose passwords are not known any more. Every value that they quote from it
-is therefore masked, whatever its name.
+is therefore masked, whatever its name. So is every parameter of an agent, except those known to be harmless.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from hbcore.pacemaker import tools
 from hbcore.redact import MASK, SecretValues, find_secrets, is_secret_name, redact_secrets
 
 _OTHER_SECRET_NAME = re.compile(r"(?:key|auth|credentials?)$", re.IGNORECASE)  # here, too much masking is harmless
+# What a diagnosis needs of addresses, file systems and fence devices.
+_PUBLIC_PARAMETER = re.compile(r"ip|ipaddr|cidr_netmask|nic|port|plug|devices?|directory|fstype|drbd_resource|pcmk_\w+")
 _CIB_SECRET = "lrm://"  # stands for a value that cibsecret(8) keeps outside the CIB
 _COROSYNC_SECRET = re.compile(r"^([ \t]*(?:key|[\w.]*(?:pass|secret)\w*)[ \t]*:[ \t]*)\S.*", re.MULTILINE)
 # A value in a CIB diff, in an XML element or in an update of a node attribute, and the command line of a tool.
@@ -32,11 +34,13 @@ class ReportMasker:
         if cib is None:
             return self.mask_log(text)
         alert_parts = {*cib.iterfind("configuration/alerts//recipient"), *cib.iterfind("configuration/alerts//nvpair")}
+        pairs = cib.iterfind("configuration/resources//instance_attributes/nvpair")
+        parameters = {pair for pair in pairs if not _PUBLIC_PARAMETER.fullmatch(pair.get("name", ""))}
         for element in cib.iterfind(".//*[@value]"):
             name, value = element.get("name", ""), element.get("value", "")
             self._secrets.add(*find_secrets([value]))
             is_secret = is_secret_name(name) or _OTHER_SECRET_NAME.search(name) is not None
-            if (is_secret or element in alert_parts) and value not in ("", _CIB_SECRET):
+            if (is_secret or element in alert_parts or element in parameters) and value not in ("", _CIB_SECRET):
                 self._secrets.add(*([value] if is_secret or "://" in value else []))
                 element.set("value", MASK)
         for element in cib.iter():

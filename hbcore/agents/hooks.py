@@ -9,16 +9,18 @@ from __future__ import annotations
 import asyncio
 import shlex
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from hbcore.agents import output
 from hbcore.agents.output import OutputRecord, OutputStore
 from hbcore.agents.script import ScriptResult, ScriptRun, UserAccount, lookup_user
 from hbcore.model.effects import RunHook
 from hbcore.model.events import OperationFinished, OperationOutcome
-from hbcore.redact import redact_secrets
+from hbcore.redact import mask_arguments, redact_secrets
 
 # Starting a process blocks the event loop briefly. The pause keeps the hooks of many groups from delaying a failover.
 SPAWN_INTERVAL_S = 0.005
@@ -39,6 +41,7 @@ class HookRunner:
         output_name: The resource name under which it is stored.
         now_ns: The clock for `RunHook.not_after_ns`.
         format_message: Formats `OperationFinished.detail`.
+        read_secrets: Returns the variables for `Hook.secrets`, or raises OSError.
     """
 
     def __init__(
@@ -53,7 +56,9 @@ class HookRunner:
         output_name: str,
         now_ns: Callable[[], int],
         format_message: Callable[..., str],
+        read_secrets: Callable[[Sequence[tuple[str, str]]], dict[str, str]],
     ) -> None:
+        self._read_secrets = read_secrets
         self._node = node
         self._display_names = display_names
         self._environment = environment
@@ -90,6 +95,7 @@ class HookRunner:
             self._canceled.discard(run.op)
         if result is NOT_RUN:
             return OperationFinished(run.op, OperationOutcome.LATE)
+        result = replace(result, output=mask_arguments(shlex.split(run.hook.command), result.output))
         outcome = OperationOutcome.OK if result.exit_code == 0 else OperationOutcome.FAILED
         detail = self._describe(run, result)
         raw = output.encode_tail(result.output)
@@ -120,6 +126,11 @@ class HookRunner:
             "HBCORE_NODE": self._node,
             "HBCORE_EVENT": hook.event.value,
         }
+        try:
+            env |= self._read_secrets(hook.secrets)
+        except OSError as error:
+            reason = self._format_message("secret-file-unusable", path=error.filename, reason=error.strerror)
+            return ScriptResult(OperationOutcome.FAILED, None, 0, "", reason)
         if hook.user and account is None:
             lookup = asyncio.get_running_loop().run_in_executor(self._lookups, lookup_user, hook.user)
             try:

@@ -101,6 +101,10 @@ class ArgumentResolver(Protocol):
         """Return the arguments with their real values. Raise OSError if a secret file is unusable."""
         ...
 
+    def read_values(self, secrets: Sequence[tuple[str, str]]) -> dict[str, str]:
+        """Return the values by name. Raise OSError likewise."""
+        ...
+
 
 class ResourceRunner:
     """The executor of all resource operations. The daemon has one, and uses it from its event loop.
@@ -500,8 +504,10 @@ class ResourceRunner:
             return await systemd.run(agent.name, operation, timeout_s, is_exclusive=request.is_exclusive), None
         if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
             await self._run_agent(agent, replace(request, operation="stop"))
+        variables: dict[str, str] = {}
         if self._secrets is not None:
             try:
+                variables = self._secrets.read_values(resource.environment_secrets)
                 agent = replace(agent, args=self._secrets.resolve(agent.args, resource.secrets))
             except OSError as error:
                 args = {"path": str(error.filename), "reason": error.strerror or ""}
@@ -511,7 +517,7 @@ class ResourceRunner:
                 return (outcome, "secret-file-unusable", args), None
         if operation == "stop" and (unmounted := await self._confirm_unmounted(request)):
             return unmounted, None
-        result = await self._execute_script(agent, request)
+        result = await self._execute_script(agent, request, **variables)
         if operation == "stop" and result.outcome is OperationOutcome.OK:
             result = await self._unmount_leftover(agent, request) or result
         claims_to_run = operation != "stop" and result.outcome in (OperationOutcome.OK, *RUNNING_OUTCOMES)
@@ -644,7 +650,8 @@ class ResourceRunner:
         """
         substitutes = {name: f"{name}={SUBSTITUTE_SECRET}" for name, _ in request.resource.secrets}
         args = tuple(substitutes.get(arg.partition("=")[0], arg) for arg in agent.args)
-        result = await self._execute_script(replace(agent, args=args), request)
+        variables = {name: SUBSTITUTE_SECRET for name, _ in request.resource.environment_secrets}
+        result = await self._execute_script(replace(agent, args=args), request, **variables)
         if result.outcome is OperationOutcome.STOPPED:
             return OperationOutcome.NOT_INSTALLED
         return OperationOutcome.NOT_READY
@@ -655,7 +662,7 @@ class ResourceRunner:
             self.scratch_dir.chmod(0o711)  # regardless of the umask
 
     async def _execute_script(
-        self, agent: ResolvedAgent, request: effects.RunOperation, **variables: str
+        self, agent: ResolvedAgent, request: effects.RunOperation, /, **variables: str
     ) -> ScriptResult:
         """Run an agent's script, keeping track of a status operation while it runs and of one that hangs."""
         resource = request.resource

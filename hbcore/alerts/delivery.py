@@ -26,7 +26,7 @@ from msgspec import Struct
 from hbcore.alerts.compose import AlertKind, AlertMessage, DeliveryRequest, DeliveryResult
 from hbcore.alerts.webhook import Webhook, parse_webhook, post_alert
 from hbcore.api.sanitize import sanitize_text
-from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES
+from hbcore.config.load import MAX_FILE_BYTES
 from hbcore.config.parsers.alert_targets import parse_target_file
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import decode_text, replace_invalid
@@ -167,7 +167,7 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     if isinstance(notifier, Webhook):
         host = notifier.origin
     elif isinstance(notifier, apprise.NotifyBase):
-        redacted_url = urlsplit(_format_url(notifier, privacy=True))
+        redacted_url = urlsplit(_format_private_url(notifier))
         host = f"{target.to.partition('://')[0]}://{redacted_url.netloc.rpartition('@')[2]}"
     else:
         raise InvalidAlertTargetError(coded("alert-unsupported-url"))
@@ -184,15 +184,8 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     )
 
 
-def _format_url(notifier: Any, *, privacy: bool) -> str:
-    return str(notifier.url(privacy=privacy))
-
-
-def _has_secret(destination: AlertDestination) -> bool:
-    """True if part of the destination's URL is known to be a secret."""
-    if isinstance(destination.notifier, Webhook):
-        return False  # the parser of hbcore.yaml has rejected a password, and a secret in the query
-    return _format_url(destination.notifier, privacy=True) != _format_url(destination.notifier, privacy=False)
+def _format_private_url(notifier: Any) -> str:
+    return str(notifier.url(privacy=True))
 
 
 def format_location(location: SourceLocation) -> str:
@@ -285,17 +278,14 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
 
 
 def check_alert_targets(targets: Sequence[AlertTarget], config_dir: Path) -> tuple[Problem, ...]:
-    """Return warnings about unusable targets and about secrets in hbcore.yaml, without sending anything."""
+    """Return warnings about unusable targets, without sending anything."""
     problems: list[Problem] = []
     for target in expand_targets(targets, config_dir):
         findings = ProblemReport(target.location.file)
         try:
-            destination = parse_destination(target)
+            parse_destination(target)
         except InvalidAlertTargetError as error:
             findings.warning(target.location.line, "alert-unusable", reason=str(error.args[0]))
-        else:
-            if target.location.file == HBCORE_YAML and _has_secret(destination):
-                findings.warning(target.location.line, "alert-secret-exposed")
         problems += findings.finish()
     return tuple(problems)
 

@@ -21,8 +21,10 @@ from hbcore.agents.script import ScriptRun, lookup_user
 from hbcore.checker.protocol import MAX_OUTPUT_CHARS
 from hbcore.checks.base import CheckResult, HealthCheck, make_result
 from hbcore.checks.runner import LOCAL_ERRNOS, CheckNotRunError
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import NEVER
 from hbcore.model.events import OperationOutcome
+from hbcore.redact import mask_arguments
 
 if TYPE_CHECKING:
     from hbcore.agents.systemd import SystemdDriver
@@ -37,6 +39,7 @@ class CommandChecker:
 
     def __init__(self, environment: Mapping[str, str], pid_dir: Path) -> None:
         self._environment = environment
+        self._secrets = SecretResolver(Path(environment.get("HA_DIR", "/")))
         self._pid_dir = pid_dir
         self._hung_runs: dict[tuple[str, str], ScriptRun] = {}  # by command and user
 
@@ -52,7 +55,11 @@ class CommandChecker:
             user = await asyncio.to_thread(lookup_user, check.login) if check.login else None
         except KeyError:
             return make_result(False, "check-no-user", user=check.login)
-        run = ScriptRun.for_command(argv, self._environment, user, REAP_TIMEOUT_S)
+        try:
+            variables = self._secrets.read_values(check.secrets)
+        except OSError as error:  # that says nothing about the service, so it must not be restarted
+            raise CheckNotRunError(f"{error.filename}: {error.strerror}") from None
+        run = ScriptRun.for_command(argv, {**self._environment, **variables}, user, REAP_TIMEOUT_S)
         try:
             result = await run.execute(NEVER, pid_dir=self._pid_dir)
         finally:
@@ -63,7 +70,7 @@ class CommandChecker:
             if number in (*LOCAL_ERRNOS, errno.EAGAIN):
                 raise CheckNotRunError(os.strerror(number))
             return make_result(False, "script-not-run", path=argv[0], reason=os.strerror(number))
-        text = result.output[-MAX_OUTPUT_CHARS:]
+        text = mask_arguments(argv, result.output)[-MAX_OUTPUT_CHARS:]
         status = result.exit_code if result.exit_code >= 0 else 128 - result.exit_code  # as in a shell
         args = (("command", os.path.basename(argv[0])), ("status", str(status)), ("output", text))
         return CheckResult(status == 0, "check-command-output" if text else "server-command", args)

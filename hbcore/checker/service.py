@@ -100,7 +100,7 @@ class CheckReporter:
     async def _is_recovering(self, check: HealthCheck, result: CheckResult, query: RecoveryQuery) -> bool:
         """True if the service says that it is recovering. A result that says so counts, because it may end any time."""
         if query.answer not in dict(result.args).get("output", ""):
-            ask = replace(check, kind=CheckKind.RUN, request=query.command, login=query.user)
+            ask = replace(check, kind=CheckKind.RUN, request=query.command, login=query.user, secrets=())
             with contextlib.suppress(CheckNotRunError):
                 result = await self._runner.run(replace(ask, timeout=RECOVERY_TIMEOUT_S))
         return query.answer in dict(result.args).get("output", "")
@@ -155,4 +155,4 @@ def build_check(request: CheckRequest) -> HealthCheck:
     if definition.kind is CheckKind.TCP:
         url = urlsplit(f"//{definition.target}")
         return replace(check, kind="connect", ip=url.hostname or "", port=url.port or 0)
-    return replace(check, request=definition.target, login=definition.user)
+    return replace(check, request=definition.target, login=definition.user, secrets=definition.secrets)

@@ -15,6 +15,7 @@ from hbcore.api.sanitize import sanitize_text
 MAX_BODY_BYTES = 256 * 1024
 REGEX_TIMEOUT_S = 0.05
 REGEX_ATTEMPTS = 2  # a pause of a virtual machine can count as CPU time, and time out even a trivial search
+SYSTEM_CA = "yes"  # as `verifycert` in ldirectord.cf spells it
 MAX_QUOTED_CHARS = 200  # the maximum length of server output in a message
 
 
@@ -39,6 +40,8 @@ class HealthCheck(Struct, frozen=True):
         protocol: The protocol of the virtual service: "tcp", "udp", or "fwm" for a firewall mark.
         instance: Keeps the state of this check apart from that of otherwise equal ones.
         slow_start: The server may still be starting, so even at first it is down only after `failures` failures.
+        secrets: (variable, path) pairs for the environment of a command.
+        ca: What the server's certificate must be issued by: the path of a file, or `SYSTEM_CA`. "" accepts any.
     """
 
     ip: str
@@ -62,6 +65,8 @@ class HealthCheck(Struct, frozen=True):
     protocol: str = "tcp"
     instance: str = ""
     slow_start: bool = False
+    secrets: tuple[tuple[str, str], ...] = ()
+    ca: str = ""
 
 
 class CheckResult(Struct, frozen=True):
@@ -118,6 +123,8 @@ def sanitize_reply(text: bytes | str) -> str:
 
 def describe_os_error(error: OSError) -> str:
     """Describe a connection error. The `errno` of a TLS or resolver error is not a system one."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"TLS, {error.verify_message}"
     if isinstance(error, ssl.SSLError):
         return f"TLS, {error.reason or error}"
     if isinstance(error, socket.gaierror):

@@ -15,7 +15,7 @@ from hbcore.checks.base import (
     make_result,
     sanitize_reply,
 )
-from hbcore.checks.stream import read_body, unverified_tls_context
+from hbcore.checks.stream import get_tls_context, read_body
 
 MAX_REQUESTS_PER_CHECK = 4
 
@@ -24,7 +24,7 @@ class HttpChecker:
     """An HTTP client for all checks. Use it with `async with`, which opens and closes its session."""
 
     async def __aenter__(self) -> Self:
-        connector = aiohttp.TCPConnector(limit=0, force_close=True, ssl=unverified_tls_context())
+        connector = aiohttp.TCPConnector(limit=0, force_close=True)
         jar = aiohttp.DummyCookieJar()
         # `receive` needs the plain page, and decompressing one would let a server choose how much work a check is.
         # aiohttp offers gzip unless told otherwise, and no header at all would permit any coding (RFC 9110, 12.5.3).
@@ -51,6 +51,8 @@ class HttpChecker:
         for _ in range(MAX_REQUESTS_PER_CHECK):
             try:
                 response, body = await self._fetch(check, url)
+            except aiohttp.ClientConnectorCertificateError as error:
+                raise error.certificate_error from None  # the runner describes it, as for the other protocols
             except aiohttp.ClientConnectorError as error:
                 return make_result(False, "server-unreachable", reason=describe_os_error(error.os_error))
             except aiohttp.ClientError as error:
@@ -74,7 +76,7 @@ class HttpChecker:
         server = URL.build(scheme="http", host=check.ip, port=check.port) if proxied else url.with_host(check.ip)
         if url.scheme == check.kind:  # a redirect has the virtual service's port, not the real server's
             server = server.with_port(check.port)
-        if check.login:
+        if check.login and (server.scheme == "https" or check.kind != "https"):  # a redirect may lead away from TLS
             server = server.with_user(check.login).with_password(check.passwd)
         # Omit the real server's port from the virtual host's name: clients use the port of the virtual service.
         is_virtual_host = check.host and url.host == check.host
@@ -84,6 +86,7 @@ class HttpChecker:
             headers={"Host": check.host if is_virtual_host else url.host_port_subcomponent or ""},
             proxy=server if proxied else None,
             allow_redirects=False,
+            ssl=get_tls_context(check),
             server_hostname=None if url.host == check.ip else url.host,
         ) as response:
             body = await read_body(response.content)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
-from hbcore.checks.stream import MAX_STREAM_BYTES, open_stream, unverified_tls_context
+from hbcore.checks.stream import MAX_STREAM_BYTES, get_server_name, get_tls_context, open_stream
 
 # PostgreSQL manual, "Message Formats"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
@@ -24,7 +24,7 @@ MAX_SCRAM_ITERATIONS = 100_000  # the server chooses the count; 4096 is usual, a
 
 
 async def check_pgsql(check: HealthCheck) -> CheckResult:
-    """Log in, with TLS if the server offers it, and run `check.request`."""
+    """Log in, with TLS if the server offers it or `check.ca` requires it, and run `check.request`."""
     import asyncpg
 
     async with open_stream(check) as (reader, writer):
@@ -33,9 +33,11 @@ async def check_pgsql(check: HealthCheck) -> CheckResult:
         writer.write(SSL_REQUEST)
         reply = await reader.readexactly(1)
         if reply == b"S":
-            await writer.start_tls(unverified_tls_context())
+            await writer.start_tls(get_tls_context(check), server_hostname=get_server_name(check))
         elif reply != b"N":
             raise ValueError("invalid reply to SSLRequest")
+        elif check.ca:  # an impostor would simply decline
+            raise CheckFailedError("server-no-tls")
         loop = GuardedLoop(reader, writer.transport)
         try:
             has_row = await _query_has_row(check, loop)

@@ -6,15 +6,17 @@ Reading fails after MAX_STREAM_BYTES, so an endless response cannot exhaust memo
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import cache
+from functools import lru_cache
 from typing import Any, Protocol
 
-from hbcore.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, make_result
+from hbcore.checks.base import MAX_BODY_BYTES, SYSTEM_CA, CheckFailedError, CheckResult, HealthCheck, make_result
 
+MAX_TLS_CONTEXTS = 64
 MAX_LINE_BYTES = 8 * 1024
 MAX_STREAM_BYTES = 4 * MAX_BODY_BYTES
 
@@ -32,16 +34,29 @@ class BoundedReader(asyncio.StreamReader):
             super().feed_data(data)
 
 
-@cache
-def unverified_tls_context() -> ssl.SSLContext:
-    """Return a TLS client context that does not verify certificates.
+def get_tls_context(check: HealthCheck) -> ssl.SSLContext:
+    """Return the TLS client context for a check. Raises OSError if its CA file is unusable."""
+    is_file = check.ca not in ("", SYSTEM_CA)
+    return _create_tls_context(check.ca, os.stat(check.ca).st_mtime_ns if is_file else 0)
 
-    A real server's certificate is usually issued for the virtual service's name, so it cannot identify that server.
-    """
+
+@lru_cache(maxsize=MAX_TLS_CONTEXTS)
+def _create_tls_context(ca: str, modified_ns: int) -> ssl.SSLContext:
+    """Loading certificates is too slow to repeat for each check. `modified_ns` makes a renewed file take effect."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
+    if ca == SYSTEM_CA:
+        context.load_default_certs()
+    elif ca:
+        context.load_verify_locations(ca)
+    else:  # without credentials there is nothing to protect, and a certificate rarely names a real server
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
     return context
+
+
+def get_server_name(check: HealthCheck) -> str:
+    """Return the name that a verified certificate must have."""
+    return check.host if check.ca and check.host else check.ip
 
 
 class _BodyReader(Protocol):
@@ -65,7 +80,11 @@ async def open_stream(
     reader = BoundedReader(limit=MAX_LINE_BYTES)
     protocol = asyncio.StreamReaderProtocol(reader)
     transport, _ = await loop.create_connection(
-        lambda: protocol, check.ip, port or check.port, ssl=unverified_tls_context() if tls else None
+        lambda: protocol,
+        check.ip,
+        port or check.port,
+        ssl=get_tls_context(check) if tls else None,
+        server_hostname=get_server_name(check) if tls else None,
     )
     writer = asyncio.StreamWriter(transport, protocol, reader, loop)
     try:

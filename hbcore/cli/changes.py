@@ -64,11 +64,18 @@ def review_and_apply(invocation: Invocation, channel: AdminChannel, request: Cha
         is_wanted = _ask_question(offer, "fencing-offer-prompt")
         request = msgspec.structs.replace(request, storage_fencing="yes" if is_wanted else "no")
         preview = channel.preview(request)
+    return review_plan(invocation, plan_remote_change(invocation, channel, request, preview))
+
+
+def plan_remote_change(
+    invocation: Invocation, channel: AdminChannel, request: ChangeRequest, preview: DraftResult
+) -> ChangePlan:
+    """Return the plan that applies a previewed request through the channel."""
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
 
-    return review_plan(invocation, ChangePlan(preview, apply))
+    return ChangePlan(preview, apply)
 
 
 def ask_exclusive(invocation: Invocation, overlap: OverlapQuestion | None) -> str:

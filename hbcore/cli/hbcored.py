@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from hbcore import __version__, set_process_name
 from hbcore.admin.check import members
 from hbcore.admin.check.preflight import format_problems, run_preflight
+from hbcore.admin.check.secrets import list_director_files
 from hbcore.config.load import load_config, parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.config.refusals import select_refusals
@@ -31,6 +32,7 @@ from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
+from hbcore.host.storage.config_modes import restrict_files
 from hbcore.host.storage.config_versions import (
     StoredVersion,
     VersionStore,
@@ -149,6 +151,8 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         return None
     with contextlib.suppress(OSError):  # a full disk must not prevent the start
         _accept_edited_ha_cf(store, version)
+    store.restrict_files()
+    restrict_files(list_director_files(checked.config, options.config))
     if refusals := select_refusals(checked.problems):
         options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
     loaded_files.write_refusals(options.runtime, refusals)

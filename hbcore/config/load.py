@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.config import cluster
+from hbcore.config import cluster, credentials
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tunnel_key
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import decode_text
@@ -88,6 +88,7 @@ def load_config(
     )
     draft, cluster_problems = cluster.build_draft(parsed, node)
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
+    problems += (*credentials.find_secret_arguments(draft), *credentials.find_unsigned_links(draft, keys))
     problems.sort(key=lambda p: (p.location.file, p.location.line))
     return LoadResult(draft if cluster.is_valid(draft, problems) else None, keys, tuple(problems), draft)
 

@@ -125,8 +125,13 @@ def _build_resource() -> Schema:
         **dict.fromkeys(hbcore_yaml.POLICY_FLAGS, _boolean()),
         check={"anyOf": [_NULL, _SCALAR, _ref("check")]},
         params=_mapping(_SCALAR, params.PARAMETER_NAME),
+        secrets=_build_secrets(),
         disabled=_boolean(),
     )
+
+
+def _build_secrets() -> Schema:
+    return _mapping(_SCALAR, params.PARAMETER_NAME)
 
 
 def _boolean() -> Schema:
@@ -144,6 +149,7 @@ def _build_check() -> Schema:
         rise=_integer(1, checks.MAX_THRESHOLD),
         fall=_integer(1, checks.MAX_THRESHOLD),
         user=_text(commands.USER_PATTERN),
+        secrets=_build_secrets(),
         leader=_boolean(),
     )
     return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
@@ -158,7 +164,12 @@ def _build_acceptance() -> Schema:
 def _build_hook() -> Schema:
     command = _SCALAR | {"minLength": 1, "maxLength": commands.MAX_COMMAND_CHARS}
     record = _record(
-        hooks.HOOK_KEYS, required=["run"], run=command, timeout=_ref("duration"), user=_text(commands.USER_PATTERN)
+        hooks.HOOK_KEYS,
+        required=["run"],
+        run=command,
+        timeout=_ref("duration"),
+        user=_text(commands.USER_PATTERN),
+        secrets=_build_secrets(),
     )
     return {"anyOf": [command, record]}
 

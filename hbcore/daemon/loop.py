@@ -49,6 +49,7 @@ from hbcore.daemon.hot_restart import HandoverCoordinator
 from hbcore.daemon.monitors import installation
 from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.interfaces import InterfaceMonitor
+from hbcore.daemon.monitors.key_holders import KeyHolders
 from hbcore.daemon.monitors.last_served import LastServedMonitor
 from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
@@ -132,6 +133,8 @@ class DaemonLoop:
         self._inputs.accepted_risks = config.accepted_risks
         self._secrets = SecretMonitor(config, hello.node, Path(hello.config_dir))
         self._inputs.differing_secrets = self._secrets.differing
+        self._key_holders = KeyHolders(state_dir, Path(hello.config_dir))
+        self._inputs.former_key_holders = self._key_holders.former_members
         self._history = HistoryStore(hello.node, state_dir, self._runtime)
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
@@ -234,6 +237,7 @@ class DaemonLoop:
             pid_dir=self._runner.pid_dir,
             outputs=self._runner.outputs,
             output_name=HOOKS_RESOURCE,
+            read_secrets=self._secret_resolver.read_values,
             now_ns=clock.now_ns,
             format_message=coded,
         )
@@ -394,7 +398,11 @@ class DaemonLoop:
         self._restart_config_monitors()
         self._step(Tick())
 
+    def _update_key_holders(self) -> None:
+        self._tasks.spawn(self._key_holders.update(self._hello.keys, self._hello.config.nodes))
+
     def _restart_config_monitors(self) -> None:
+        self._update_key_holders()
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
         self._tasks.restart("disks", self._watch_disks())
         self._tasks.restart("unlisted-disks", self._watch_unlisted_disks())
@@ -694,6 +702,7 @@ class DaemonLoop:
                     self._hello = replace(self._hello, keys=keys)
                     self._inputs.key_bits = keys.weakest_bits
                     self._peers.reload_keys(keys)
+                    self._update_key_holders()
                 case protocol.PulseLogEvent(code, args, severity, kind):
                     self._event_log.write(LogEvent(code, args, severity, kind, self._hello.node))
                 case protocol.SignalReceived("leave"):

@@ -128,6 +128,7 @@ def build_check(virtual: VirtualServiceConfig, real: RealServerConfig) -> Health
         (*service_args, ip, str(port)) if external else (),
         virtual.successcount,
         virtual.protocol,
+        ca=virtual.verifycert,
     )
 
 

@@ -211,6 +211,7 @@ class CheckDef(Struct, frozen=True):
     Attributes:
         name: The key under `checks:` in hbcore.yaml, or the resource's name for a check that is defined inline.
         user: The user that runs a `run` check; "" for hbcored's own.
+        secrets: (variable, path) pairs for the secrets that a `run` check receives in its environment.
         leader: The check asks a service that elects its own leader, such as Patroni, whether this node is the leader.
             It is expected to fail on all other nodes. Only for groups with `AllFail.STOP`.
     """
@@ -225,6 +226,7 @@ class CheckDef(Struct, frozen=True):
     user: str = ""
     location: SourceLocation = SourceLocation("")
     leader: bool = False
+    secrets: tuple[tuple[str, str], ...] = ()
 
 
 class AllFail(StrEnum):
@@ -257,6 +259,7 @@ class Hook(Struct, frozen=True):
     command: str
     timeout_ns: int = 30 * SECOND
     user: str = ""
+    secrets: tuple[tuple[str, str], ...] = ()  # as in `CheckDef`
 
 
 class ResourcePolicy(Struct, frozen=True):
@@ -334,8 +337,9 @@ class Resource(Struct, frozen=True):
         kind: The resource type as written in haresources, e.g. "httpd", "IPaddr" or "Filesystem".
         args: The arguments in haresources, followed by the `params` in hbcore.yaml. A parameter that is read from a
             file has a placeholder as its value.
-        secrets: (parameter, path) pairs for those parameters. A path is absolute or a shared secret. A new path, unlike
-            new `args`, does not make this another resource, so a new password takes effect without a restart.
+        secrets: (name, path) pairs for those parameters, and for a script's `environment_secrets`. A path is absolute
+            or a shared secret. A new path, unlike new `args`, does not make this another resource, so a new password
+            takes effect without a restart.
     """
 
     name: str
@@ -346,6 +350,11 @@ class Resource(Struct, frozen=True):
     policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
     check: CheckDef | None = None  # runs while the resource is started; a failure counts as a failed monitor
     secrets: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def environment_secrets(self) -> tuple[tuple[str, str], ...]:
+        """The `secrets` that have no placeholder in `args`. A script receives them as environment variables."""
+        return tuple(pair for pair in self.secrets if not any(arg.startswith(f"{pair[0]}=") for arg in self.args))
 
     @property
     def base_kind(self) -> str:
@@ -562,8 +571,9 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def secret_files(self) -> tuple[str, ...]:
-        """The paths of the files from which its resources' parameters are read."""
-        return tuple(path for resource in (*self.resources, *self.disabled) for _, path in resource.secrets)
+        """The paths of the files from which its resources, checks and hooks get secrets."""
+        users: tuple[Resource | CheckDef | Hook, ...] = (*self.resources, *self.disabled, *self.all_checks, *self.hooks)
+        return tuple(path for user in users for _, path in user.secrets)
 
     @property
     def arguments(self) -> list[str]:
@@ -632,7 +642,7 @@ class GroupDef(Struct, frozen=True):
                         "checks": [_check_settings(check) for check in self.checks],
                         "stop-if-all-fail": self.all_fail is AllFail.STOP,
                         "failback-delay-ns": self.failback_delay_ns,
-                        "hooks": [(hook.event.value, hook.command, hook.timeout_ns, hook.user) for hook in self.hooks],
+                        "hooks": [_hook_settings(hook) for hook in self.hooks],
                         "disabled": [_resource_settings(resource) for resource in self.disabled],
                         "allow-stale-data": self.stale_data is StaleData.ALLOW,
                         "no-disk-claim": not self.claims_disks,
@@ -669,7 +679,12 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
 
 def _check_settings(check: CheckDef) -> tuple[object, ...]:
     timing = (check.interval_ns, check.timeout_ns, check.rise, check.fall)
-    return (check.name, check.kind.value, check.target, *timing, check.user, *(("leader",) if check.leader else ()))
+    optional = (*(("leader",) if check.leader else ()), *check.secrets)
+    return (check.name, check.kind.value, check.target, *timing, check.user, *optional)
+
+
+def _hook_settings(hook: Hook) -> tuple[object, ...]:
+    return (hook.event.value, hook.command, hook.timeout_ns, hook.user, *hook.secrets)
 
 
 def _omit_empty(settings: dict[str, object]) -> dict[str, object]:

@@ -109,7 +109,7 @@ class PacemakerService:
                 self._error = error
                 await asyncio.sleep(RETRY_INTERVAL_S)
                 continue
-            server = ApiServer(backend, group_roles=GROUP_ROLES, are_groups_read_only=backend.uses_acls)
+            server = ApiServer(backend, group_roles=GROUP_ROLES, excludes_operators=backend.uses_acls)
             await server.start()
             self._backend = backend
             self._server = server

@@ -276,6 +276,11 @@ def _render_hook_table() -> str:
         "run": ("command", REQUIRED, "The program and its arguments. Quotes work as in a shell, but no shell is used"),
         "timeout": ("duration", format_time(default.timeout_ns), "When the command is killed and counts as failed"),
         "user": ("user name", "the user of hbcored", "The user that runs the command"),
+        "secrets": (
+            "mapping",
+            NO_DEFAULT,
+            "Environment variables of the command, each with its [secret file](#secrets)",
+        ),
     }
     return _render_table(KEY_COLUMNS, hooks.HOOK_KEYS, rows)
 
@@ -328,6 +333,7 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             "A [health check](#checks) that runs while the resource is started. A failure counts as a failed `status`",
         ),
         "params": ("mapping", NO_DEFAULT, "[Parameters](#params) for the agent, in addition to those in haresources"),
+        "secrets": ("mapping", NO_DEFAULT, "Environment variables of a script, each with its [secret file](#secrets)"),
         "disabled": ("`true`, `false`", "`false`", "Run the group without this resource and those that follow it"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.POLICY_KEYS, rows)
@@ -367,6 +373,11 @@ def _render_check_table() -> str:
         "rise": (count, str(check.rise), "Consecutive successes after which a failing check passes"),
         "fall": (count, str(check.fall), "Consecutive failures after which a passing check fails"),
         "user": ("user name", "root", "The user that runs the command of a `run` check"),
+        "secrets": (
+            "mapping",
+            NO_DEFAULT,
+            "Environment variables of a `run` check, each with its [secret file](#secrets)",
+        ),
         "leader": (
             "`true`, `false`",
             "`false`",

@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+import base64
+
 import pytest
 
-from hbcore.redact import KNOWN_SECRETS, find_secrets, mask_config_line, mask_secrets, redact_secrets
+from hbcore.redact import (
+    KNOWN_SECRETS,
+    SecretValues,
+    find_secrets,
+    mask_arguments,
+    mask_config_line,
+    mask_secrets,
+    mask_shown_line,
+    redact_secrets,
+)
 
 
 @pytest.mark.parametrize(
@@ -92,3 +103,39 @@ def test_configuration_line_stays_readable_around_a_secret(line: str, masked: st
 def test_secrets_are_found_in_parameters_option_lists_and_urls() -> None:
     arguments = ["passwd=a,b", "user=joe,password=c,ro", "url=pg://u:d@h/", "passfile=/e", "token=****", "token="]
     assert find_secrets(arguments) == ["a", "a,b", "c", "d"]
+
+
+@pytest.mark.parametrize("prefix", [b"", b"a:", b"me:", b"root:"])
+def test_secret_is_masked_in_base64_at_any_offset(prefix: bytes) -> None:
+    secrets = SecretValues()
+    secrets.add("correct horse")
+    encoded = base64.b64encode(prefix + b"correct horse").decode()
+    assert len(secrets.mask(encoded).replace("****", "")) <= len(encoded) - 16
+
+
+def test_arguments_are_masked_in_output_unless_they_are_plainly_harmless() -> None:
+    argv = [
+        "client",
+        "--no-color",
+        "192.168.0.1",
+        "/etc/client.conf",
+        "ping",
+        "--id=CANARY-one",
+        "https://h/CANARY-two",
+    ]
+    output = "--no-color 192.168.0.1 /etc/client.conf ping: CANARY-one, GET /CANARY-two"
+    assert mask_arguments(argv, output) == "--no-color 192.168.0.1 /etc/client.conf ping: ****, GET /****"
+
+
+@pytest.mark.parametrize(
+    ("line", "shown"),
+    [
+        ('alerts: {to: ["https://h/hooks/CANARYtoken"]}', 'alerts: {to: ["https://h/****"]}'),
+        ("hooks: {active: curl https://h/update?k=CANARYtoken}", "hooks: {active: curl https://h/****}"),
+        ("check: {http: http://h:8008/readiness}", ""),
+        ("run: curl http://h/health", ""),
+        ("secrets: {password: secrets/db.0123}", ""),
+    ],
+)
+def test_shown_line_has_no_url_path_that_could_be_a_token(line: str, shown: str) -> None:
+    assert mask_shown_line(line) == (shown or line)

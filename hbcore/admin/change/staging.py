@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-import stat
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -33,7 +32,8 @@ from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.config.refusals import enforce_refusals
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
-from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
+from hbcore.host.storage.config_modes import PRIVATE_MODE
+from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, has_errors, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
@@ -59,10 +59,10 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
         staging_dir = Path(temp_dir)
         for name in (*CONFIG_FILES, *TUNNEL_FILES):
             if (data := files.get(name)) is not None:
-                _create_file(staging_dir / name, data, choose_file_mode(config_dir, name, data))
+                _create_file(staging_dir / name, data)
         (staging_dir / SECRETS_DIR).mkdir(mode=0o700)
         for name in filter(is_shared_secret, files):
-            _create_file(staging_dir / name, files[name] or b"", 0o600)
+            _create_file(staging_dir / name, files[name] or b"")
         for path in (*config_dir.glob("*"), *config_dir.glob(f"{SECRETS_DIR}/*")):
             name = str(path.relative_to(config_dir))
             if name not in (*files, SECRETS_DIR) and not path.name.startswith("."):
@@ -70,24 +70,13 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
         yield staging_dir
 
 
-def choose_file_mode(config_dir: Path, name: str, data: bytes) -> int:
-    """Return the mode for a new copy of a file: its current mode if any, but always 0600 for keys and secrets."""
-    if is_private_file(name):
-        return 0o600
-    with contextlib.suppress(OSError):
-        return stat.S_IMODE((config_dir / name).stat().st_mode) & 0o666
-    return choose_new_file_mode(config_dir, data)
-
-
 def is_private_file(name: str) -> bool:
     """True for keys and for secret files, whose contents are never shown."""
     return name in KEY_FILES or is_shared_secret(name)
 
 
-def _create_file(path: Path, data: bytes, mode: int) -> None:
-    """Create a staged file with the mode of the real one, so that the checks can tell who could read it."""
-    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-        os.fchmod(file.fileno(), mode)
+def _create_file(path: Path, data: bytes) -> None:
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_MODE), "wb") as file:
         file.write(data)
 
 

@@ -172,6 +172,7 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
     store = VersionStore(config_dir)
     try:
         store.complete_pending()
+        store.restrict_files()
         previous = store.read_head()
         if request.step is not None:
             _take_step(store, runtime_dir, request.step)

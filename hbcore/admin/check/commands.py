@@ -62,16 +62,26 @@ def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[
     return findings.finish()
 
 
-def find_unknown_users(config: ClusterConfig) -> tuple[Problem, ...]:
-    """Warn about unknown users. They may come from a directory service that starts after hbcored."""
+def find_user_problems(config: ClusterConfig) -> tuple[Problem, ...]:
+    """Check the commands that run as another user than root, which may need a directory service.
+
+    An unknown user is only a warning, because that service may start after hbcored.
+    """
     findings = ProblemReport("hbcore.yaml")
-    for command in _iter_commands(config):
+    for command in (command for command in _iter_commands(config) if command.user not in ("", "root")):
         try:
-            if command.user:
-                pwd.getpwnam(command.user)
+            user = pwd.getpwnam(command.user)
         except KeyError:
             findings.warning(command.line, "program-no-user", subject=command.subject, user=command.user)
+        else:
+            _check_owners(command, user, findings)
     return findings.finish()
+
+
+def _check_owners(command: ConfiguredCommand, user: pwd.struct_passwd | None, findings: ProblemReport) -> None:
+    argv = shlex.split(command.command)
+    if path := find_writable_path(argv, user):
+        findings.refuse(command.line, "program-writable", program=argv[0], user=command.user or "root", path=path)
 
 
 def _list_checks(config: ClusterConfig) -> list[CheckDef]:
@@ -107,8 +117,8 @@ def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None
     for path in _list_program_files(program, argv):
         if not os.path.isfile(path):
             findings.error(command.line, "program-missing", subject=command.subject, path=path)
-    if command.user in ("", "root") and (writable := find_writable_path(argv)):
-        findings.warning(command.line, "program-writable", subject=command.subject, path=writable)
+    if command.user in ("", "root"):
+        _check_owners(command, None, findings)
 
 
 def find_keepalived_reliance(argv: Sequence[str], *, is_check: bool) -> KeepalivedReliance | None:
@@ -127,7 +137,7 @@ def find_keepalived_reliance(argv: Sequence[str], *, is_check: bool) -> Keepaliv
     return None
 
 
-def find_writable_path(argv: Sequence[str]) -> Path | None:
+def find_writable_path(argv: Sequence[str], user: pwd.struct_passwd | None = None) -> Path | None:
     """Return a file or directory through which another user can replace the program or script of a command.
 
     The result is None if there is no such path, or if the program does not exist on this host.
@@ -136,7 +146,7 @@ def find_writable_path(argv: Sequence[str]) -> Path | None:
     if program is None:
         return None
     files = filter(os.path.isfile, _list_program_files(program, argv))
-    return next(filter(None, map(find_replaceable, files)), None)
+    return next(filter(None, (find_replaceable(file, user) for file in files)), None)
 
 
 def _find_program(name: str) -> Path | None:

@@ -189,7 +189,7 @@ def _add_host_problems(
     found = commands.find_problems(local_config, options.config_dir, options.proc)
     problems += _downgrade_errors(found) if options.joining or options.committed else found
     if is_valid and not has_errors(problems):
-        problems += commands.find_unknown_users(local_config)
+        problems += commands.find_user_problems(local_config)
 
 
 def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, options: _PreflightOptions) -> None:
@@ -197,7 +197,6 @@ def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, o
     is_on_node = options.is_on_node(config)
     local_ips = list_local_addresses(options.proc) if is_on_node else ()
     problems += _check_settings(config)
-    problems += secrets.find_exposed_secrets(config, options.config_dir)
     problems += unicast.find_problems(config, options.node, local_ips)
     if not options.check_host:
         return

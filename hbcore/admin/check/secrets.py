@@ -1,16 +1,17 @@
-"""Check that this host can read its secret files, and that no password is exposed to other users or to a witness."""
+"""Check that this host can read its secret files, and that no password is exposed to a witness."""
 
 from __future__ import annotations
 
 import contextlib
 import os
-import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 import yaml
 from msgspec.structs import replace
 
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import LDIRECTORD, AgentPaths, ResolvedAgent, find_agent
 from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF, load_tunnel_credential, parse_draft, read_config_file
 from hbcore.config.parsers import haresources, hbcore_yaml
 from hbcore.config.parsers.alert_targets import URL
@@ -25,7 +26,6 @@ from hbcore.pasted_text import find_in_value
 from hbcore.redact import find_secrets, mask_config_line
 
 EXPOSURE_CODES = (
-    "secret-readable",
     "witness-sees-password",
     "witness-sees-command",
     "witness-sees-alert-url",
@@ -66,19 +66,13 @@ def check_credential(config: ClusterConfig, config_dir: Path, node: str) -> tupl
     return (*findings.finish(), *(replace(problem, severity=Severity.WARNING) for problem in credential.problems))
 
 
-def find_exposed_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
-    """Warn about passwords in world-readable files, and about those that a script receives on its command line."""
-    resources = [(group, resource) for group in config.groups for resource in (*group.resources, *group.disabled)]
-    reports = {name: ProblemReport(name) for name in ("haresources", HBCORE_YAML)}
-    for group, resource in resources:
-        if resource.secrets and resource.agent != "ocf":
-            reports["haresources"].warning(group.location.line, "secret-in-arguments", resource=resource.name)
-    if any(find_secrets(resource.args) for _, resource in resources):
-        for file, line, name in dict.fromkeys(_locate_plain_secrets(read_files(config_dir))):
-            with contextlib.suppress(OSError):
-                if (config_dir / file).stat().st_mode & stat.S_IROTH:
-                    reports[file].warning(line, "secret-readable", resource=name, path=config_dir / file)
-    return tuple(problem for report in reports.values() for problem in report.finish())
+def list_director_files(config: ClusterConfig, config_dir: Path) -> Iterator[Path]:
+    """Yield the files of `ldirectord` resources. They hold the passwords of checks, and may have any name."""
+    for resource in (resource for group in config.groups for resource in (*group.resources, *group.disabled)):
+        if resource.kind == LDIRECTORD:
+            agent = find_agent(resource, AgentPaths(config_dir))
+            if isinstance(agent, ResolvedAgent) and agent.kind is AgentClass.DIRECTOR:
+                yield agent.path
 
 
 def find_witness_leaks(files: FileContents) -> tuple[Problem, ...]:
@@ -131,5 +125,5 @@ def _locate_plain_secrets(files: FileContents) -> Iterator[tuple[str, int, str]]
     for options in hbcore_yaml.parse(decode_text(files.get(HBCORE_YAML)))[0].groups:
         for entry in options.policies:
             for parameter in entry.params:
-                if find_secrets([f"{parameter.key}={parameter.value}"]):
+                if not parameter.from_file and find_secrets([f"{parameter.key}={parameter.value}"]):
                     yield HBCORE_YAML, parameter.line, entry.resource

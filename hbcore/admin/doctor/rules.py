@@ -20,6 +20,7 @@ MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; le
 PROBLEM_FIXES = {
     "hostname-not-listed": "name",
     "key-weak": "key",
+    "key-crc-network": "key",
     "authkeys-mode": "mode",
     "guard-unsupported": "guard",
     "fast-needs-realtime": "realtime",

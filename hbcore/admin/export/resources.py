@@ -74,7 +74,7 @@ def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, p
         secret_names = [
             name
             for name, value in spec.parameters.items()
-            if name in secrets or (spec.agent == SCRIPT_AGENT and find_secrets([value]))
+            if name in secrets or (spec.agent == SCRIPT_AGENT and (name.startswith("env") or find_secrets([value])))
         ]
         primitive = conversion.build_primitive(resource_id, spec, location, secret_names)
     _apply_policy(primitive, resource)
@@ -134,15 +134,17 @@ def _describe_agent(
         return PrimitiveSpec(("ocf", provider, kind), {name: value for name, _, value in pairs} | secrets)
     if agent.kind is AgentClass.SYSTEMD and not agent.name.endswith(_UNSUPPORTED_UNITS):
         return PrimitiveSpec(("systemd", "", agent.name.removesuffix(".service")))
-    if agent.kind is AgentClass.LSB and not agent.args:
+    if agent.kind is AgentClass.LSB and not agent.args and not secrets:
         conversion.note(location, "export-script-status", resource=resource.name)
         return PrimitiveSpec(("lsb", "", resource.kind))
     path = _get_installed_path(conversion, agent.path)
     is_script = agent.kind in (AgentClass.LSB, AgentClass.HEARTBEAT)
-    if is_script and len(agent.args) <= MAX_SCRIPT_ARGUMENTS and all(agent.args):
+    if is_script and max(len(agent.args), len(secrets)) <= MAX_SCRIPT_ARGUMENTS and all(agent.args):
         conversion.note(location, "export-script-status", resource=resource.name)
         args = [name + equals + (secrets.get(name, value) if equals else "") for name, equals, value in pairs]
         numbered = {f"arg{number}": arg for number, arg in enumerate(args, 1)}
+        for number, (name, _) in enumerate(resource.environment_secrets, 1):
+            numbered[f"env{number}"] = f"{name}={secrets.get(name, '')}"
         return PrimitiveSpec(SCRIPT_AGENT, {"path": path, "style": agent.kind.value, **numbered})
     if agent.kind is AgentClass.DRBD:
         conversion.error(location, "export-drbd", name=resource.drbd_resource)

@@ -20,6 +20,7 @@ from hbcore.redact import MASK, mask_secrets
 CheckData = dict[str, str]  # a definition, by key in hbcore.yaml
 CheckChanges = Mapping[str, str]  # values by field of `CheckSettings`; "" restores a default
 TARGET_OPTIONS = "--http, --tcp, --run, --systemd, --link"
+_RUN_KEYS = ("user", "secrets")  # only a command has these
 
 
 def list_changes(given: CheckSettings) -> CheckChanges:
@@ -58,7 +59,8 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
     target = parse_target(changes) or {kind: old[kind] for kind in KINDS if kind in old}
     if not target:
         raise ControlError("check-no-target", options=TARGET_OPTIONS)
-    merged = {key: value for key, value in old.items() if key not in KINDS and (key != "user" or "run" in target)}
+    dropped = KINDS if "run" in target else (*KINDS, *_RUN_KEYS)
+    merged = {key: value for key, value in old.items() if key not in dropped}
     for key, value in changes.items():
         if key not in KINDS:
             merged[key] = parse_duration(value, f"--{key}") if value and key in ("interval", "timeout") else value
@@ -69,5 +71,5 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
 
 def describe_check(check: CheckDef, data: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings that the definition `data` of a check spells out, by field of `CheckSettings`."""
-    settings = {key: value for key, value in data.items() if key not in (*KINDS, "leader")}
+    settings = {key: value for key, value in data.items() if key not in (*KINDS, "leader", "secrets")}
     return {check.kind.value: mask_secrets(check.target)} | settings | ({"leader": "true"} if check.leader else {})

@@ -238,7 +238,7 @@ class GroupFileEditor:
         if entry is None:
             return ResourceConfigInfo(name=resource.name)
         data = group_data.get("resources", {}).get(entry.resource, {})
-        policy = {key: value for key, value in data.items() if key not in ("check", "params", "disabled")}
+        policy = {key: value for key, value in data.items() if key not in ("check", "params", "secrets", "disabled")}
         for key in policy.keys() & hbcore_yaml.POLICY_FLAGS:  # a boolean has several spellings
             policy[key] = settings.format_policy_flag(key, flag=getattr(entry.policy, key))
         return ResourceConfigInfo(

@@ -191,7 +191,7 @@ def _run_script(
         if data := files.get(path):
             resolver.anticipate(path, data)
     agent = replace(agent, args=resolver.resolve(agent.args, resource.secrets))
-    env = build_environment(get_local_node_name(), config_dir, {})
+    env = build_environment(get_local_node_name(), config_dir, {}) | resolver.read_values(resource.environment_secrets)
     with contextlib.ExitStack() as cleanup:
         scratch_dir = get_agent_state_dir(get_runtime_dir())
         if not scratch_dir.is_dir():  # hbcored has not run since the boot, and a preview must leave nothing behind

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import re
-import stat
 import time
 from collections.abc import Iterable, Sequence
 
@@ -42,6 +41,7 @@ from hbcore.config.load import HBCORE_YAML, load_alert_targets
 from hbcore.config.parsers.alert_targets import URL
 from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage import atomic_file
+from hbcore.host.storage.config_modes import choose_mode
 from hbcore.host.storage.secret_files import write_secret
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded, with_ref
@@ -64,7 +64,7 @@ class _LocalYamlEditor(GroupFileEditor):
             context.config_dir.mkdir(exist_ok=True)
             for name, data in self._other_files.items():
                 write_secret(context.config_dir / name, data)
-            atomic_file.write_bytes(path, new, stat.S_IMODE(path.stat().st_mode) if path.exists() else 0o644)
+            atomic_file.write_bytes(path, new, choose_mode(path))
             message = make_message("pcmk-alerts-written", path=path, node=get_local_node_name())
             return ApplyResult(changed=True, messages=[message])
 

@@ -75,7 +75,7 @@ from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
 from hbcore.model.undo import SettingKind, StateChange
 from hbcore.pacemaker import options, snapshot
-from hbcore.redact import MASK, mask_config_line
+from hbcore.redact import MASK, MIN_TOKEN_CHARS, mask_shown_line
 
 MAX_VERSION_DIGITS = 10
 
@@ -168,7 +168,7 @@ def _get_version(context: AdminContext, number: int) -> StoredVersion:
 
 
 def _mask_file(data: bytes) -> bytes:
-    return encode_text("\n".join(map(mask_config_line, decode_text(data).split("\n"))), data)
+    return encode_text("\n".join(map(mask_shown_line, decode_text(data).split("\n"))), data)
 
 
 def _diff_files(old: FileContents, new: FileContents, old_suffix: str, new_suffix: str) -> dict[str, list[str]]:
@@ -367,7 +367,9 @@ def _plan_replacement(
 def _find_masked_lines(data: bytes) -> set[str]:
     """Return the lines in which a password reads as the mask, as in the output of `hbctl config show`."""
     lines = replace_invalid(decode_text(data)).splitlines()
-    return {line for line in lines if MASK in line and mask_config_line(line.replace(MASK, "x")) == line}
+    return {
+        line for line in lines if MASK in line and mask_shown_line(line.replace(MASK, "x" * MIN_TOKEN_CHARS)) == line
+    }
 
 
 def _get_secret(data: bytes) -> str:

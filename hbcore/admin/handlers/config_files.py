@@ -15,7 +15,7 @@ from pathlib import Path
 
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.reload_keys import reload_authkeys
-from hbcore.admin.change.staging import check_files, choose_file_mode, is_private_file, problem_to_api, read_config_file
+from hbcore.admin.change.staging import check_files, is_private_file, problem_to_api, read_config_file
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
@@ -29,6 +29,7 @@ from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, get_size_limit, parse_draft
 from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.host.storage import atomic_file, node_state
+from hbcore.host.storage.config_modes import PRIVATE_MODE, choose_mode
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents, VersionStore
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.keys import TUNNEL_FILES
@@ -71,6 +72,8 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
         after = {**after, "ha.cf": _keep_interface_names(old, new)}
     steps = list(_describe_private_files(directory, before, after))
     findings = check_files(directory, after)
+    if request.reload_keys:  # a rotation is the remedy for crc, and must keep the old key until its last step
+        findings = [finding for finding in findings if finding.code != "key-crc-network"]
     in_effect = dict(before)
     accepted = context.store.read_accepted_ha_cf()
     if request.clear_overrides and members.check_node_list(accepted, after.get("ha.cf")):
@@ -160,9 +163,9 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
         for name, data in after.items():
             path = directory / name
             previous = before[name]
-            mode = choose_file_mode(directory, name, data or b"")
+            mode = PRIVATE_MODE if is_private_file(name) else choose_mode(path)
             if previous == data:
-                if is_private_file(name) and _is_exposed(path):
+                if _is_exposed(path):
                     path.chmod(mode)
                 continue
             path.parent.mkdir(mode=0o700, exist_ok=True)  # the secrets directory

@@ -131,14 +131,14 @@ def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:
 
 
 def _check_operators() -> list[ConfigFinding]:
-    """Warn about hbcored's operators, because Pacemaker lets their group run any program as root."""
+    """Refuse while hbcored has operators, because Pacemaker lets their group run any program as root."""
     if (gid := lookup_gid(OPERATOR_GROUP)) is None:
         return []
     users = {*grp.getgrgid(gid).gr_mem, *(user.pw_name for user in pwd.getpwall() if user.pw_gid == gid)}
     names = ", ".join(sorted(users - {storage.CIB_USER, "root"}))
     text = coded("migration-operators", users=names)
-    warning = ConfigFinding(severity="warning", code="migration-operators", text=text, location="/etc/group")
-    return [warning] if names else []
+    error = ConfigFinding(severity="error", code="migration-operators", text=text, location="/etc/group")
+    return [error] if names else []
 
 
 def _to_finding(problem: Problem) -> ConfigFinding:

@@ -58,7 +58,7 @@ class ApiServer:
         backend: ClusterBackend,
         path: Path | None = None,
         group_roles: Mapping[str, Role] = auth.GROUP_ROLES,
-        are_groups_read_only: Callable[[], bool] = lambda: False,
+        excludes_operators: Callable[[], bool] = lambda: False,
     ) -> None:
         """Create a server that is not listening yet.
 
@@ -66,7 +66,7 @@ class ApiServer:
             backend: Handles the requests.
             path: The path of the control socket, or None for the default.
             group_roles: The role of each Unix group's members, by group name, highest role first.
-            are_groups_read_only: While it returns True, members of those groups who connect get only the viewer role.
+            excludes_operators: While it returns True, only the groups with the viewer role admit a client.
         """
         self.backend = backend
         self.path = path or listener.default_socket_path()
@@ -81,7 +81,7 @@ class ApiServer:
         self._roles_by_gid = {
             gid: role for name, role in group_roles.items() if (gid := auth.lookup_gid(name)) is not None
         }
-        self._are_groups_read_only = are_groups_read_only
+        self._excludes_operators = excludes_operators
         self._server_sock: socket.socket | None = None
         self._inode = 0
 
@@ -216,10 +216,13 @@ class ApiServer:
     def _admit_client(self, sock: socket.socket) -> tuple[CallerCredentials, Role] | None:
         """Return a new client's credentials and role, or reject it with an error and return None."""
         caller = auth.read_credentials(sock)
-        viewers: dict[int, Role] = dict.fromkeys(self._roles_by_gid, "viewer")
-        role = auth.resolve_role(caller, viewers if self._are_groups_read_only() else self._roles_by_gid)
+        roles_by_gid, group = self._roles_by_gid, self._operator_group
+        if self._excludes_operators():
+            roles_by_gid = {gid: role for gid, role in roles_by_gid.items() if role == "viewer"}
+            group = auth.VIEWER_GROUP
+        role = auth.resolve_role(caller, roles_by_gid)
         if role is None:
-            _reject_client(sock, -32001, "not-permitted", group=self._operator_group)
+            _reject_client(sock, -32001, "not-permitted", group=group)
             return None
         if len(self._connections) >= MAX_CLIENTS - (0 if role == "admin" else RESERVED_ADMIN_SLOTS):
             evicted = self._choose_eviction(role)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from functools import partial
 
 from hbcore.api.requests.nodes import AddNode, CancelNodeChange, RemoveNode, ReplaceNode
-from hbcore.cli.changes import run_change
+from hbcore.cli.changes import plan_remote_change, review_plan, run_change
 from hbcore.cli.command import F, Invocation, argument, command, edit_options, option
 
 _Links = tuple[tuple[str, str], ...]
@@ -36,7 +37,18 @@ def add(invocation: Invocation, node: str, witness: bool, ucast: _Links, no_copy
 @_old_address_option
 @edit_options
 def remove(invocation: Invocation, node: str, old_address: tuple[str, ...]) -> int:
-    return run_change(invocation, RemoveNode(node=node, old_address=list(old_address)))
+    request = RemoveNode(node=node, old_address=list(old_address))
+    if invocation.local or invocation.config:  # only files are edited
+        return run_change(invocation, request)
+    from hbcore.admin.cluster_nodes import open_nodes
+    from hbcore.admin.key_rotation import add_rotation
+
+    first_host = invocation.target.host if invocation.target else ""
+    with ExitStack() as stack:
+        channel = stack.enter_context(invocation.open_channel())
+        removal = plan_remote_change(invocation, channel, request, channel.preview(request))
+        connect = partial(open_nodes, stack, channel, invocation.open_channel, first_host=first_host)
+        return review_plan(invocation, add_rotation(removal, connect))
 
 
 @command

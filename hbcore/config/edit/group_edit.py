@@ -163,19 +163,30 @@ def list_resources(files: GroupFiles, group: int) -> list[StoredResource]:
 
 
 def set_params(files: GroupFiles, group: int, resource: int, params: tuple[Parameter, ...]) -> GroupFiles:
-    """Replace the `params` of the resource at index `resource` in the group at index `group`."""
-    old = list_resources(files, group)[resource].params
-    if old == params:
+    """Replace the `params` and `secrets` of the resource at index `resource` in the group at index `group`."""
+    for section in ("params", "secrets"):
+        files = _set_section(files, group, resource, section, params)
+    return files
+
+
+def _set_section(
+    files: GroupFiles, group: int, resource: int, section: str, params: tuple[Parameter, ...]
+) -> GroupFiles:
+    def select(parameters: tuple[Parameter, ...]) -> list[Parameter]:
+        return [p for p in parameters if p.in_environment == (section == "secrets")]
+
+    old, new = select(list_resources(files, group)[resource].params), select(params)
+    if old == new:
         return files
-    path, yaml = (*find_policy_path(files, group, resource), "params"), files.yaml
-    if [p.key for p in old] == [p.key for p in params]:  # keep the layout and the comments if possible
-        for parameter in (p for p in params if p not in old):
+    path, yaml = (*find_policy_path(files, group, resource), section), files.yaml
+    if [p.key for p in old] == [p.key for p in new]:  # keep the layout and the comments if possible
+        for parameter in (p for p in new if p not in old):
             yaml = yaml_edit.set_value(yaml, (*path, parameter.key), yaml_edit.format_scalar(parameter.value))
-        if list_resources(edited := replace(files, yaml=yaml), group)[resource].params == params:
+        if select(list_resources(edited := replace(files, yaml=yaml), group)[resource].params) == new:
             return edited
     yaml = yaml_edit.remove_key(files.yaml, path)
-    if params:
-        entries = ", ".join(f"{p.key}: {yaml_edit.format_scalar(p.value)}" for p in params)
+    if new:
+        entries = ", ".join(f"{p.key}: {yaml_edit.format_scalar(p.value)}" for p in new)
         yaml = yaml_edit.set_value(yaml, path, f"{{{entries}}}")
     return replace(files, yaml=yaml)
 

@@ -14,6 +14,7 @@ import os
 from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.config.parsers import haresources, params
 from hbcore.config.parsers.params import PARAMETER_NAME, Parameter
@@ -65,6 +66,7 @@ class _Argument(Struct, frozen=True):
     value: str
     positional: bool = False
     from_file: bool = False
+    in_environment: bool = False
 
     @property
     def text(self) -> str:
@@ -72,7 +74,8 @@ class _Argument(Struct, frozen=True):
 
     @property
     def is_secret(self) -> bool:
-        return self.from_file or (not self.positional and bool(self.value) and is_secret_name(self.name))
+        has_secret_name = not self.positional and bool(self.value) and is_secret_name(self.name)
+        return self.from_file or self.in_environment or has_secret_name
 
 
 def format_spec(stored: StoredResource) -> str:
@@ -147,6 +150,12 @@ def _store_arguments(
             arguments[index] = old[argument.name]
         elif argument.value == MASK or f"={MASK}" in argument.text:
             raise MaskedValueError
+        elif argument.value and argument.name in old and old[argument.name].is_secret:
+            # The script expects its password where it has been.
+            arguments[index] = replace(argument, in_environment=old[argument.name].in_environment)
+        elif argument.is_secret and (resource := _parse_word(agent)) and params.takes_secrets(resource):
+            arguments[index] = replace(argument, in_environment=True)
+    arguments.sort(key=lambda argument: argument.in_environment)  # last, so that no argument has to follow them
     moved = _select_moved(agent, arguments, {parameter.name for parameter in previous.params} if previous else ())
     parameters = []
     new_secrets = []
@@ -155,7 +164,7 @@ def _store_arguments(
         if argument.is_secret and not argument.from_file:
             value = generate_secret_path(argument.name)
             new_secrets.append((value, argument.value))
-        parameters.append(Parameter(argument.name, value, from_file=argument.is_secret))
+        parameters.append(Parameter(argument.name, value, 0, argument.is_secret, argument.in_environment))
     word = "::".join((agent, *(argument.text for index, argument in enumerate(arguments) if index not in moved)))
     return StoredResource(word, tuple(parameters), tuple(new_secrets))
 
@@ -227,4 +236,5 @@ def _list_arguments(stored: StoredResource) -> tuple[str, list[_Argument]]:
     resource = _parse_word(agent) if stored.params else None
     names = params.get_positional_names(resource) if resource else ()
     parameters = sorted(stored.params, key=lambda item: names.index(item.name) if item.name in names else 0)
-    return agent, arguments + [_Argument(item.name, item.value, bool(names), item.from_file) for item in parameters]
+    added = [_Argument(p.name, p.value, bool(names), p.from_file, p.in_environment) for p in parameters]
+    return agent, arguments + added

@@ -31,6 +31,7 @@ from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ConfigLine, ProblemReport, iter_lines
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
+from hbcore.redact import has_command_secret
 from hbcore.suggestions import find_closest
 
 MAX_RANGE_SERVERS = 1024  # the most real servers in one FIRST->LAST range
@@ -47,6 +48,7 @@ REQUIRED_OPTIONS = {
     "mysql": ("login", "request"),
     "pgsql": ("login", "request"),
 }
+TLS_SERVICES = ("https", "imaps", "ldaps", "pgsql", "pops")  # their checks can log in over TLS
 REQUEST_EXAMPLES = {"dns": "www.example.com", "http_proxy": "http://www.example.com/"}
 CHECKTIMEOUT_TYPES = ("connect", "ping", "external", "external-perl")  # check types that use `checktimeout`
 
@@ -121,6 +123,12 @@ def _parse_command(word: str) -> str | ParseFailure:
     return word
 
 
+def _parse_verifycert(word: str) -> str | ParseFailure:
+    if word.startswith("/"):
+        return word
+    return {"yes": "yes", "no": ""}.get(word, make_failure("not-one-of", value=word, allowed="yes, no, /PATH"))
+
+
 _POSITIVE_INT, _BOOL = _make_int_parser(1), values.parse_bool
 GLOBAL_OPTIONS: dict[str, Callable[[str], object]] = {
     "autoreload": _BOOL,
@@ -155,6 +163,7 @@ COMMON_OPTIONS: dict[str, Callable[[str], object]] = {
     "successcount": _POSITIVE_INT,
     "fallbackcommand": _parse_command,
     "quiescent": _BOOL,
+    "verifycert": _parse_verifycert,
 }
 REAL_KEYS = ("real", "real6")
 FALLBACK_KEYS = ("fallback", "fallback6")
@@ -354,6 +363,7 @@ class _LdirectordParser:
             self._check_required_options(section, options)
         elif checktype.startswith("external") and "checkcommand" not in options:
             self.report.error(section.line_by_option.get("checktype", section.line), "lvs-needs-command")
+        self._check_credentials(section, options)
         options["timeout"] = self._resolve_timeout(section, checktype in CHECKTIMEOUT_TYPES)
         field_names = {info.name for info in fields(VirtualServiceConfig)}
         return replace(
@@ -396,6 +406,21 @@ class _LdirectordParser:
                 self.report.warning(real.line, "lvs-port-mismatch", port=real.endpoint.port, service=port)
         if not section.real_servers:
             self.report.warning(section.line, "lvs-no-real")
+
+    def _check_credentials(self, section: LdirectordSection, options: dict[str, Any]) -> None:
+        """Refuse a check that would reveal its password to an impostor, or to the users of this host.
+
+        `verifycert` has no default for such a check. With `yes`, an upgrade would take every server with a self-signed
+        certificate out of service, and with `no`, nobody would have decided to accept the risk.
+        """
+        service = options["service"]
+        is_negotiated = options.get("checktype", "negotiate") == "negotiate"
+        has_secret = options.get("passwd") or (service == "https" and options.get("login"))  # that may be a token
+        if is_negotiated and has_secret and service in TLS_SERVICES and "verifycert" not in options:
+            self.report.refuse(section.line, "lvs-needs-verifycert", service=service)
+        for option in ("checkcommand", "fallbackcommand"):
+            if has_command_secret(argv := shlex.split(options.get(option, ""))):
+                self.report.refuse(section.line, "secret-in-program", program=argv[0])
 
     def _check_required_options(self, section: LdirectordSection, options: dict[str, Any]) -> None:
         """Report an error if a service's health check uses an unsupported protocol, or lacks its login or request.

@@ -68,6 +68,8 @@ class VirtualServiceConfig(Struct, frozen=True):
         checkport: The port to check; 0 means the port of the real server.
         successcount: The number of consecutive successful checks after which a failed server is restored. ldirectord
             does not have this option.
+        verifycert: "yes" for the system's certificate authorities, the path of a file with others, or "" for no
+            verification. ldirectord does not have this option either.
     """
 
     line: int
@@ -101,6 +103,7 @@ class VirtualServiceConfig(Struct, frozen=True):
     database: str = ""
     quiescent: bool = False
     servicename: str = ""
+    verifycert: str = ""
 
 
 def format_service(virtual: VirtualServiceConfig, *, use_hostname: bool = False) -> str:

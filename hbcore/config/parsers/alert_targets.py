@@ -7,8 +7,8 @@
         - secrets/alert-ops.3f9a1c0b7d2e # one URL, copied to all servers; written by `hbctl alert add`
 
 A URL with a password, or with a secret in its query, is rejected, because hbcore.yaml is displayed, versioned and
-world-readable. Only the general form of a URL is checked here. Apprise determines which services exist, and which have
-a token in their path (`hbcore.alerts.delivery.check_alert_targets`).
+sent to a witness. Only the general form of a URL is checked here. Apprise determines which services exist
+(`hbcore.alerts.delivery.check_alert_targets`).
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ import yaml
 from hbcore.check_url import is_check_url
 from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.parsers.haresources import parse_unit
+from hbcore.config.parsers.params import parse_secrets
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import (
     ParseFailure,
@@ -38,7 +39,7 @@ from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 from hbcore.suggestions import find_closest
 
 KINDS = tuple(kind.value for kind in CheckKind)
-CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "leader")
+CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "secrets", "leader")
 NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 _ENDPOINT_PATTERN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+")
 MAX_CHECKS = 256
@@ -115,13 +116,19 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
         return None
     fields: dict[str, Any] = {}
     for key, value in entries.items():
-        parsed: str | int | ParseFailure | None
+        parsed: str | int | tuple[tuple[str, str], ...] | ParseFailure | None
         if key == "run":
             field = "target"
             parsed = parse_command(value, report)
         elif key == "user" and kinds[0] is CheckKind.RUN:
             field = key
             parsed = parse_user(value, report)
+        elif key == "secrets":
+            field = key
+            is_command = kinds[0] is CheckKind.RUN
+            parsed = (
+                parse_secrets(entries, report) if is_command else make_failure("check-secrets-unused", kind=kinds[0])
+            )
         else:
             field, parsed = _parse_setting(kinds[0], key, get_text(value))
         if isinstance(parsed, ParseFailure):

@@ -9,7 +9,7 @@
           - {agent: fence_apc, ip: 10.0.0.21, plug: 4, username: apc, password_file: /etc/ha.d/apc.secret}
       node3: {agent: fence_scsi}               # only revokes its access to the disks of the groups
 
-Secrets must be in separate files, because hbcore.yaml is displayed, versioned and world-readable. Agent-specific
+Secrets must be in separate files, because hbcore.yaml is displayed, versioned and sent to a witness. Agent-specific
 options are not interpreted, except those for shared disks and fabric fencing.
 """
 

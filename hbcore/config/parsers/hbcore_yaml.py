@@ -113,7 +113,7 @@ POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
     "failure_timeout": "failure_timeout_ns",
 }
 POLICY_FLAGS = ("has_status", "per_node")
-POLICY_KEYS = (*POLICY_TIME_FIELDS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "disabled")
+POLICY_KEYS = (*POLICY_TIME_FIELDS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "secrets", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = GROUP_OPTIONS["guard"].choices
 QUORUM_CHOICES = ("auto", "majority")

@@ -14,6 +14,7 @@ import yaml
 from msgspec.structs import replace
 
 from hbcore.config.parsers.commands import parse_command, parse_user
+from hbcore.config.parsers.params import parse_secrets
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.yaml_tree import (
     get_line,
@@ -24,7 +25,7 @@ from hbcore.config.syntax.yaml_tree import (
 from hbcore.model.config import Hook, HookEvent
 
 EVENT_KEYS = tuple(event.value for event in HookEvent)
-HOOK_KEYS = ("run", "timeout", "user")
+HOOK_KEYS = ("run", "timeout", "user", "secrets")
 MAX_HOOKS_PER_EVENT = 8
 
 
@@ -50,7 +51,7 @@ def _parse_hook(event: HookEvent, node: yaml.Node, report: ProblemReport) -> Hoo
     options = parse_mapping(node, report, f"hook {event}", HOOK_KEYS, ()) if is_mapping else {"run": node}
     if (command := parse_command(options.get("run", node), report)) is None:
         return None
-    hook = Hook(event, command)
+    hook = Hook(event, command, secrets=parse_secrets(options, report))
     if timeout_ns := parse_duration_entry(options, "timeout", report):
         hook = replace(hook, timeout_ns=timeout_ns)
     if "user" not in options:

@@ -191,6 +191,9 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
     for name, paths in inputs.differing_secrets.items():
         if paths:
             alarm("alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths))
+    if inputs.former_key_holders:
+        nodes = abbreviate_names(inputs.former_key_holders)
+        alarm("alarm-keys-not-rotated", state.node_name, node=state.node_name, nodes=nodes)
     for mount in inputs.hung_mounts:
         alarm(
             "alarm-share",

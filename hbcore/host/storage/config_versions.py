@@ -18,7 +18,6 @@ import hashlib
 import math
 import os
 import re
-import stat
 import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -27,12 +26,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import asdict, replace
 
-from hbcore.file_text import decode_text
-from hbcore.host.storage import atomic_file
+from hbcore.host.storage import atomic_file, config_modes
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import derive_lineage, is_ancestor
 from hbcore.model.override import Override
-from hbcore.redact import mask_config_line
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
@@ -345,6 +342,10 @@ class VersionStore:
         """True while a commit is in progress, and after it was interrupted."""
         return (self._versions_dir / _PENDING_FILE).exists()
 
+    def restrict_files(self) -> None:
+        """Make the files private. An editor, a deployment tool or an earlier release may have left them readable."""
+        config_modes.restrict_files(self.config_dir / name for name in VERSIONED_FILES)
+
     def initialize(self, first: StoredVersion, at: float) -> None:
         """Store the result of `read_committed`, unless a version is stored. Raises OSError."""
         if self.read_head() is None:
@@ -437,8 +438,7 @@ class VersionStore:
             for name, data in restored.items():
                 if expected[name] != data:
                     self._keep_copy(name, expected[name])
-                    # The mode of a deleted file is unknown, and it may contain passwords.
-                    _write_file(self.config_dir / name, data, default_mode=0o600)
+                    _write_file(self.config_dir / name, data)
 
     def _keep_copy(self, name: str, data: bytes | None) -> None:
         atomic_file.write_bytes(self.config_dir / (name + DISCARDED_SUFFIX), data or b"", 0o600)
@@ -532,28 +532,16 @@ def _read_file(path: Path) -> bytes | None:
     return data
 
 
-def choose_new_file_mode(config_dir: Path, data: bytes) -> int:
-    """Return the mode for a configuration file that does not exist yet.
-
-    Only root needs the file, but other users' `hbctl config show` reads it too. It is therefore world-readable, unless
-    it contains a password or the administrator has restricted another configuration file.
-    """
-    has_password = any(mask_config_line(line) != line for line in decode_text(data).splitlines())
-    paths = (config_dir / name for name in VERSIONED_FILES)
-    is_restricted = any(path.exists() and not path.stat().st_mode & stat.S_IROTH for path in paths)
-    return 0o600 if has_password or is_restricted else 0o644
-
-
-def _write_file(path: Path, data: bytes | None, default_mode: int | None = None) -> None:
+def _write_file(path: Path, data: bytes | None) -> None:
     """Replace a file, or delete it if `data` is None. Symbolic links are followed and preserved."""
     target = path.resolve()
     if data is None:
         target.unlink(missing_ok=True)
         return
     if not target.exists():
-        atomic_file.write_bytes(target, data, default_mode or choose_new_file_mode(path.parent, data))
+        atomic_file.write_bytes(target, data, config_modes.PRIVATE_MODE)
         return
     old_stat = target.stat()
-    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode))
+    atomic_file.write_bytes(target, data, config_modes.choose_mode(target))
     with contextlib.suppress(PermissionError):
         os.chown(target, old_stat.st_uid, old_stat.st_gid)

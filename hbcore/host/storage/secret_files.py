@@ -66,7 +66,7 @@ def write_secret(path: Path, data: bytes) -> None:
 
 
 class SecretResolver:
-    """Fills in the secret parameters of resources.
+    """Supplies the secrets of resources, checks and hooks.
 
     A running service must still be monitored, restarted and stopped. The resolver therefore accepts a file that other
     users can read, and uses the last value of one that has become unusable. Neither lets a stopped group start, because
@@ -110,15 +110,18 @@ class SecretResolver:
             OSError: A file is unusable and has not been read before.
         """
         KNOWN_SECRETS.add(*find_secrets(args))
-        resolved = {}
-        for name, path in secrets:
+        resolved = {name: f"{name}={value}" for name, value in self.read_values(secrets).items()}
+        return tuple(resolved.get(arg.partition("=")[0], arg) if "=" in arg else arg for arg in args)
+
+    def read_values(self, secrets: Sequence[tuple[str, str]]) -> dict[str, str]:
+        """Return the values by name, given (name, path) pairs. Raises as `resolve` does."""
+        for _, path in secrets:
             try:
                 self._remember(path, read_secret(self._config_dir / path, allow_readable=True))
             except OSError:
                 if path not in self._last_values:
                     raise
-            resolved[name] = f"{name}={self._last_values[path]}"
-        return tuple(resolved.get(arg.partition("=")[0], arg) if "=" in arg else arg for arg in args)
+        return {name: self._last_values[path] for name, path in secrets}
 
     def _remember(self, path: str, secret: str) -> None:
         if self._copy_dir is not None and self._last_values.get(path) != secret:

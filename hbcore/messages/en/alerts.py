@@ -42,8 +42,6 @@ MESSAGES: dict[str, str] = {
     "alert-file-empty": "{path} contains no URL: add one per line",
     "alert-refused": "delivery was refused",
     "alert-unusable": "alerts cannot be delivered to this recipient: {reason}",
-    "alert-secret-exposed": "other users can read the password or token in this line: move the URL to a file with "
-    "mode 600 and put the file's path here",
     # hbctl alert
     "help-alert-list": "List the recipients of alerts. Their passwords and tokens are not shown.",
     "example-alert-list": "hbctl alert list",

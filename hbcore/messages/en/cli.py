@@ -42,8 +42,8 @@ MESSAGES: dict[str, str] = {
     "SSH, copies the configuration and the shared secrets, enables and starts hbcored, and lists what is missing for "
     "full protection, such as a fence device. No group is stopped. Repeat the command to resume it.",
     "example-node-add": "hbctl node add root@node3\nhbctl node add node3 --witness --host admin@node1 --sudo",
-    "help-node-remove": "Remove a node that is stopped or powered off. Stop it first with `hbctl cluster stop --host "
-    "NODE`. No group is stopped.",
+    "help-node-remove": "Remove a node that is stopped or powered off, and rotate the keys over SSH. Stop it first "
+    "with `hbctl cluster stop --host NODE`. No group is stopped.",
     "example-node-remove": "hbctl node remove node3",
     "help-node-replace": "Replace a node that is stopped or powered off. The new node is set up as by `hbctl node "
     "add`, and becomes the preferred node of the old node's groups.",
@@ -100,6 +100,8 @@ MESSAGES: dict[str, str] = {
     "node-removed-has-gates": "To use the services on {node} without the cluster, run `hbctl system remove-gates` "
     "there",
     "node-removed-has-keys": "The keys on {node} remain valid until you run `hbctl cluster rotate-key`",
+    "node-step-rotate": "Then rotate the keys, if all remaining nodes can be reached over SSH",
+    "node-keys-not-rotated": "The keys could not be rotated: {reason}",
     "node-remove-preferred": "{node} is the preferred node of group {group}. Run `hbctl group edit {group} --prefer "
     "NODE` first",
     "node-ucast": "the cluster uses ucast heartbeats, so the address of {node} is required: --ucast DEVICE ADDRESS",

@@ -342,8 +342,8 @@ AUTHKEYS = {
     "key-long": "key {id} is longer than {limit} characters: use 32 hexadecimal digits from `openssl rand -hex 16`",
     "crc-with-key": "crc does not accept a key, and would leave heartbeats unprotected: replace crc with sha256 in "
     "key {id}",
-    "key-crc": "key {id} uses crc, which anyone can forge, and it is accepted even if `auth` selects another key: use "
-    "sha256 with a key",
+    "key-crc-network": "key {id} uses crc, so any host on the network can forge heartbeats and command the cluster: "
+    "run `hbctl cluster rotate-key`",
     "key-weak": "key {id} ({method}) has only {bits} bits; with fewer than {min_bits}, heartbeats could be forged: "
     "run `hbctl cluster rotate-key` to install a strong key on all nodes",
 }
@@ -484,8 +484,7 @@ YAML = {
     "too-many-witnesses": "too many witnesses: at least two nodes must be able to run groups (remaining: {left})",
     "fencing-agent": "{node} needs a valid fence agent (found: {agent}), such as {{agent: fence_ipmilan, ip: "
     "10.0.0.11}}",
-    "fencing-secret": "{option} is not allowed here, where it would be world-readable: put it in a file with mode "
-    "600, and set {option}_file: /etc/ha.d/NAME",
+    "fencing-secret": "{option} is a secret: put it in a file with mode 600, and set {option}_file: /etc/ha.d/NAME",
     "run-no-command": "expected a single-line command of at most {limit} characters, as in `run: COMMAND`",
     "run-quotes": "the command has an unclosed quote or ends with a backslash",
     "run-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
@@ -522,8 +521,8 @@ YAML = {
     "fencing-value": "{option} requires a single-line value",
     "alerts-to": "`to` takes one or more alert URLs, such as "
     "mailto://relay.example.com/ops@example.com?from=cluster@example.com, or the absolute path of a file with URLs",
-    "alerts-secret": "a password or token is not allowed here, where it would be world-readable: put this URL in a "
-    "file with mode 600, and list that file's path instead",
+    "alerts-secret": "this URL contains a password or token: put it in a file with mode 600, and list that file's "
+    "path instead",
     "too-many-alert-recipients": "too many alert recipients (maximum: {max})",
     "too-many-fence-devices": "too many fence devices (maximum: {max})",
     "fencing-disk-unlisted": "`devices` for {node} omits {disk}, to which {group} writes. Add the disk, or remove "
@@ -583,8 +582,8 @@ HEALTH_CHECKS = {
     "check-value": "{option} requires a single-line value of at most {limit} characters",
     "check-time-short": "{option} is too short: use {min} or more",
     "check-url-bad": "{value} is not a path or an HTTP URL: use the form /health or http://127.0.0.1:8080/health",
-    "check-url-credentials": "credentials are not allowed here, where they would be world-readable: use a page that "
-    "needs none, or a script with `run`",
+    "check-url-credentials": "an `http` check cannot send credentials: use a page that needs none, or a script with "
+    "`run` and `secrets`",
     "check-endpoint-bad": "{value} is not a port, or a host and port: use the form 80 or 127.0.0.1:80",
     "check-target-missing": "{target} does not exist on this node, so check {name} will fail",
     "subject-check": "check {name}",
@@ -592,13 +591,14 @@ HEALTH_CHECKS = {
     "program-missing": "{subject} runs {path}, which does not exist on this node: install it, or correct the path",
     "program-no-user": "{subject} runs as user {user}, who does not exist on this node: create the user, or correct "
     "the name",
-    "program-writable": "{subject} runs as root, but other users can replace its program because they can change "
-    "{path}: move the program, make that path writable only by root, or set `user`",
+    "program-writable": "{program} runs as {user}, but other users can replace it because they can change {path}: "
+    "move the program, or make that path writable only by {user}",
     "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
     "remove that command, and let a check exit with a nonzero status instead",
     "program-needs-keepalived": "{subject} needs keepalived (`{command}`), which does not run beside hbcored: remove "
     "that command, or test the service itself",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",
+    "check-secrets-unused": "`secrets` applies only to `run` checks, not to `{kind}`: remove it",
     "check-list-bad": "a group's `checks` takes a list of names: define each check in the top-level `checks` section",
     "check-undefined": "check {name} is not defined: add it to the top-level `checks` section",
     "check-undefined-near": "check {name} is not defined; did you mean {closest}?",
@@ -698,8 +698,6 @@ HOST_CHECKS = {
     "/{mask} would bypass the router: use /{subnet_prefix}",
     "interfaces-unchecked": "cannot list the interfaces of this node: {reason}",
     "device-altname": "{device} is an alternative name for {primary_name}: use {primary_name}",
-    "secret-readable": "{resource} has a password in {path}, which is world-readable: enter it again as NAME=- with "
-    "`hbctl group edit --set`, which stores it in a private file, or run chmod 640 {path}",
     "witness-sees-lvs-password": "the witness {node} would receive this password: use checktype=external, or give "
     "the file another name on each server, so that it is not copied",
     "witness-sees-alert-url": "the witness {node} would receive this URL: remove it, and add it with `hbctl alert "
@@ -708,8 +706,14 @@ HOST_CHECKS = {
     "script on the servers",
     "witness-sees-password": "the witness {node} would receive the password of {resource}: enter it as NAME=- with "
     "`hbctl group edit --set`, or name a private file instead",
-    "secret-in-arguments": "{resource} is a script, so it receives its password as an argument, which other users can "
-    "see while it runs: use an OCF agent, or let the script read the file itself",
+    "secret-in-arguments": "the script {resource} receives a password as an argument, which every user can see: make "
+    "it read an environment variable, and name the secret file under its `secrets` in hbcore.yaml",
+    "secret-in-command": "{program} has a password in its arguments, which every user can see: pass it in an "
+    "environment variable with `secrets`, or let the program read a file",
+    "secret-in-program": "{program} has a password in its arguments, which every user can see: let the program read "
+    "it from a file",
+    "secret-in-mount-options": "the mount options of {directory} contain a password, which every user can see during "
+    "the mount: put it in a file, and name that with `credentials=FILE`",
     "secret-file-pasted": "the secret in {path} starts or ends with a space, or has a character that was probably "
     "pasted: retype it, unless that is part of the secret",
     "secret-file-unusable": "cannot use secret file {path}: {reason}",
@@ -719,6 +723,8 @@ HOST_CHECKS = {
     "param-value": "the value of {name} must be text of at most {limit} bytes, without NUL characters",
     "param-duplicate": "parameter {name} of {resource} is already set, in haresources or above: remove one of the two",
     "params-unsupported": "{resource} takes no `params`, which are for OCF agents and scripts: remove them",
+    "secrets-unsupported": "{resource} takes no `secrets`, which are for scripts: for an OCF agent, set NAME_file "
+    "under `params`",
     "param-not-in-wrapper": "the script {kind} takes only {known}: to set {name}, use ocf:heartbeat:{kind} in "
     "haresources",
     "param-gap": "the script {kind} takes its arguments by position: set {missing} too, because it precedes {name}",
@@ -767,6 +773,8 @@ LDIRECTORD = {
     "smaller repetitions",
     "lvs-pattern": "{value} is not a valid regular expression: {reason}",
     "lvs-needs-login": "the {service} check requires credentials: add `login=NAME` and `passwd=PASSWORD`",
+    "lvs-needs-verifycert": "this {service} check would send its password to any server: set verifycert=yes or "
+    "verifycert=/PATH/TO/CA.pem, or accept that with verifycert=no",
     "lvs-needs-request": 'the {service} check requires a request: add `request="{example}"`',
     "lvs-unsupported-oracle": "Oracle servers need an external check: use `checktype=external` and "
     "`checkcommand=PROGRAM`, a script that exits with 0 if sqlplus can log in at $3:$4",

@@ -703,6 +703,7 @@ MESSAGES: dict[str, str] = {
     "disk-fenced": "{node} has lost its reservation key on {disk}, so another node may have fenced it. Rebooting now",
     "disk-key-unregistered": "its SCSI reservation key is not registered yet",
     "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail",
+    "alarm-keys-not-rotated": "{node} still accepts the keys that were on {nodes} before its removal from the cluster",
     "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. A failover that requires "
     "fencing it will need manual confirmation",

@@ -60,8 +60,8 @@ COMMAND_OUTPUT = {
     "init-no-peer": "Specify the other node with --peer NAME, where NAME is its `uname -n`.",
     "init-peer-self": "{peer} is this node. Use --peer with the name of the other node.",
     "init-option": "{option}: {error}.",
-    "init-service-secret": "a password would be stored in a world-readable file. Add this resource later with `hbctl "
-    "resource add`, which stores it as a secret",
+    "init-service-secret": "a password cannot be given here. Add this resource later with `hbctl resource add`, which "
+    "stores it as a secret",
     "init-exists": "Nothing was written: {dir} already contains {files}, which may be in use. Choose another "
     "directory.",
     "init-cannot-write": "Cannot write {path}: {error}.",

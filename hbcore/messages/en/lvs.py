@@ -107,6 +107,7 @@ MESSAGES: dict[str, str] = {
     "server-status": "Returned status {status} {reason}.",
     "server-response": "Response: {response}",
     "server-login": "Login refused.",
+    "server-no-tls": "the server does not offer TLS, which `verifycert` requires",
     "server-empty": "The request returned no result.",
     "server-match-timeout": "Matching the response against receive={pattern} timed out.",
     "server-mismatch": "Response does not match receive={pattern}.",

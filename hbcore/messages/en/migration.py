@@ -36,7 +36,8 @@ PROGRESS = {
     "migration-step-forget": "forget: delete the record of the migration on {nodes}",
     "migration-note-no-failover": "No running service is restarted. Nothing fails over between freeze and commit.",
     "migration-note-resume": "This resumes an interrupted migration. Pacemaker starts the groups that are down.",
-    "migration-operators": "Pacemaker gives the members of haclient the equivalent of root access: {users}",
+    "migration-operators": "Pacemaker gives the members of haclient the equivalent of root access: {users}. Remove "
+    "each with `gpasswd -d USER haclient`. After the migration, add those who are to be admins",
     "migration-group-adopted": "Group {group} has kept running on {node}.",
     "migration-group-started": "Group {group} was started by Pacemaker on {node}.",
     "migration-done": "Pacemaker now manages the cluster.",

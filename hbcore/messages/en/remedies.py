@@ -88,6 +88,7 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-membership-change": "If it was interrupted, repeat the `hbctl node` command or run `hbctl node "
     "cancel`",
     "remedy-alarm-secret-differs": "Correct {paths}, or enter the password again with `hbctl group edit`",
+    "remedy-alarm-keys-not-rotated": "Run `hbctl cluster rotate-key` where all nodes can be reached over SSH",
     "remedy-alarm-migration": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`, or add "
     "--rollback",
     "remedy-alarm-migration-committed": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`",

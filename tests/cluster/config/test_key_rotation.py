@@ -23,11 +23,13 @@ from tests.support.cluster.membership import HA_CF, NODES, wait_members, write_c
 from tests.support.cluster.node_ssh import set_up_ssh
 from tests.support.cluster.queries import (
     HOST,
+    alarms,
     assert_no_event,
     assert_nothing_lost,
     event_codes,
     last_event_id,
     read_ha_log,
+    until,
     wait_event,
     wait_two_way,
     write_file,
@@ -50,6 +52,36 @@ def test_rotation_replaces_weak_key_on_both_nodes_without_peer_loss() -> None:
             assert event_codes(c, node).count("authkeys-reloaded") == 3
             assert_no_event(c, node, {"peer-lost"})
             assert text.split()[-1] not in read_ha_log(c, node) + result.out + result.err
+
+
+@pytest.mark.slow
+@pytest.mark.needs("sshd", "ssh", "ssh-keygen")
+def test_removed_node_loses_its_keys_or_leaves_an_alarm() -> None:
+    def list_alarmed(*nodes: str) -> list[str]:
+        return [node for node in nodes if "alarm-keys-not-rotated" in alarms(c, node)]
+
+    def read_keys(node: str) -> set[str]:
+        return {(c.directory(node, "config") / name).read_text() for name in ("authkeys", "tunnel.key")}
+
+    with Cluster(nodes=NODES[:4]) as c:
+        write_config(c, NODES[:4])
+        c.start(*NODES[:4])
+        wait_members(c, *NODES[:4])
+        hbctl = set_up_ssh(c, "node1", {"node2": "node2"})
+        assert c.hbctl("node4", "cluster", "stop").code == 0
+        result = hbctl("node", "remove", "node4", "--yes")  # node3 has no sshd
+        assert result.code == 0 and "could not be rotated" in result.out and read_keys("node1") == read_keys("node4")
+        c.power_off("node3")
+        c.power_on("node3")
+        wait_members(c, *NODES[:3])
+        until(lambda: list_alarmed(*NODES[:3]) == list(NODES[:3]))
+
+        assert c.hbctl("node3", "cluster", "stop").code == 0
+        result = hbctl("node", "remove", "node3", "--yes")
+        assert result.code == 0 and "remain valid" not in result.out, result
+        assert read_keys("node1") == read_keys("node2") and not read_keys("node1") & read_keys("node3")
+        until(lambda: not list_alarmed("node1", "node2"))
+        c.wait_served(by="node1")
 
 
 class InterruptedChannel(RemoteChannel):

@@ -37,18 +37,18 @@ monitor) [ -e /run/vault ] || exit 7 ;;
 esac
 """
 FAILING_SCRIPT = """#!/bin/sh
-case $2 in status) echo stopped ;; start) echo "client -u app -p${1#*=}: denied"; exit 1 ;; esac
+case $1 in status) echo stopped ;; start) echo "client -u app -p$password: denied"; exit 1 ;; esac
 """
 # A group whose check and hook print a secret.
 HBCORE_YAML = f"""schema: 1
 profile: vm
 witness: [{WITNESS}]
-checks: {{chatty: {{run: sed s/^/check-/ /etc/ha.d/secrets/initial, interval: 10, timeout: 10}}}}
+checks: {{chatty: {{run: sh -c 'echo check-$A', secrets: {{A: secrets/initial}}, interval: 10, timeout: 10}}}}
 groups:
   idle:
     checks: [chatty]
-    hooks: {{active: "sed 's/^/hook-/;q1' /etc/ha.d/secrets/initial"}}
-    resources: {{idle: {{params: {{token_file: secrets/initial}}}}}}
+    hooks: {{active: {{run: sh -c 'echo hook-$A; false', secrets: {{A: secrets/initial}}}}}}
+    resources: {{idle: {{secrets: {{token: secrets/initial}}}}}}
 """
 VAULT = f"ocf:test:vault::options={OPTIONS}::password=-"
 AS_NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
@@ -132,7 +132,7 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
     for node in NODES:
         outputs[f"API of {node}"] = json.dumps([c.status(node), c.call_api(node, "events", 10)])
         files = c.run(node, *AS_NOBODY, "grep", "-rsh", "", "/etc/ha.d", "/var/log", "/var/lib", "/run", "/tmp").out
-        assert "leaky" in files
+        assert "denied" in files and "leaky" not in files, "the scripts are readable, but not the configuration"
         outputs[f"readable on {node}"] = files
         # Even among the private files, only the secrets themselves and the test agent's log contain one.
         private = c.run(node, "grep", "-rl", "CANARY", "/etc/ha.d", "/var/log", "/var/lib/hbcore").out.split()

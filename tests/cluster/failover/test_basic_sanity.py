@@ -51,7 +51,7 @@ node {LOCAL_NODE} {DUMMY}
 ADAPTED_HA_CF = ORIGINAL_HA_CF.replace("127.0.0.1", PING).replace(f"stonith_host * null {LOCAL_NODE} {DUMMY}\n", "")
 FILES = {
     "ha.cf": ADAPTED_HA_CF,
-    "authkeys": "auth 1\n1 sha1 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n2 md5 6b1f0c9a7e2d4f58b3a1c0d9e8f70616\n3 crc\n",
+    "authkeys": "auth 1\n1 sha1 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n2 md5 6b1f0c9a7e2d4f58b3a1c0d9e8f70616\n",
     "haresources": f"{DUMMY} IPaddr::{IP}/30\n",
 }
 STALL_CODES = ("stalled", "peer-no-heartbeat", "peer-not-seen", "peer-lost")

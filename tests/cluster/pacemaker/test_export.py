@@ -23,8 +23,8 @@ pytestmark = REQUIREMENTS
 SECRET = "it's a $ecret"
 # Starts only if it receives its secret.
 VAULT_SCRIPT = f"""#!/bin/sh
-case $2 in
-start) [ "$1" = {shlex.quote(f"password={SECRET}")} ] && touch /run/vault ;;
+case $1 in
+start) [ "$password" = {shlex.quote(SECRET)} ] && touch /run/vault ;;
 stop) rm -f /run/vault ;;
 status) [ -e /run/vault ] && echo running ;;
 esac
@@ -33,7 +33,7 @@ YAML = f"""groups:
   {VIP}: {{failback: manual}}
   {LEDGER_VIP}:
     resources:
-      vault: {{monitor_interval: never, params: {{password_file: secrets/vault}}}}
+      vault: {{monitor_interval: never, secrets: {{password: secrets/vault}}}}
 """
 
 

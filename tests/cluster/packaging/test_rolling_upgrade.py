@@ -18,8 +18,10 @@ import pytest
 
 from hbcore import __version__
 from hbcore.engine.policy.fence_causes import FenceCause
+from hbcore.host.storage.secret_files import write_secret
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.node_ssh import set_up_ssh
 from tests.support.cluster.queries import (
     HOST,
     alarms,
@@ -35,6 +37,7 @@ from tests.support.cluster.queries import (
     wait_two_way,
     write_file,
 )
+from tests.support.lvs.servers import write_certificate
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.needs("nft"), pytest.mark.slow]
@@ -202,6 +205,88 @@ def test_configuration_that_is_now_refused_boots_with_an_alarm_until_it_is_corre
         run("config apply")
         until(lambda: not list_refused())
         c.wait_served()
+
+
+# It follows the manual of 1.0.0, and takes its password from the environment only once that has one.
+VAULT_SCRIPT = """#!/bin/sh
+[ "$password" ] || { password=${1#password=}; shift; }
+[ "$password" = hunter2 ] || exit 1
+case $1 in start) touch /run/vault ;; stop) rm -f /run/vault ;; status) [ -e /run/vault ] && echo running ;; esac
+"""
+TLS_SERVER = """import http.server, ssl
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("/etc/ha.d/server.pem")
+server = http.server.HTTPServer(("127.0.0.1", 8443), http.server.SimpleHTTPRequestHandler)
+server.socket = context.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+"""
+EXPOSED_FILES = {
+    "ha.cf": f"{HA_CF.replace(' node3', '')}respawn root {sys.executable} /etc/ha.d/server.py\n",
+    "authkeys": "auth 1\n1 crc\n",
+    "haresources": f"node1 {VIP}/24/eth0 vault httpd\nnode1 192.168.100.101 ldirectord::ldirectord.cf\n",
+    "hbcore.yaml": f"schema: 1\nprofile: vm\ngroups:\n  {VIP}:\n    exclusive: false\n"
+    "    hooks: {active: /etc/ha.d/hook}\n"
+    "    resources: {vault: {params: {password_file: secrets/vault}}}\n",
+    "ldirectord.cf": "virtual=192.168.100.101:443\n real=127.0.0.1:8443 masq\n checkinterval=1\n login=me\n passwd=x\n",
+}
+
+
+@pytest.mark.needs("openssl", "sshd", "ssh", "ssh-keygen")
+def test_exposed_credentials_keep_working_with_an_alarm_until_they_are_corrected() -> None:
+    nodes = THREE[:2]
+
+    def wait_in_service() -> None:
+        c.wait_served(by="node1", timeout=40)
+        until(lambda: c.run("node1", "test", "-e", "/run/vault").code == 0)
+        until(lambda: '"state":"up"' in c.hbctl("node1", "lb", "status", "--json").out.replace(" ", ""), 40, 1)
+
+    def list_alarmed() -> list[str]:
+        return [node for node in nodes if "alarm-config-refused" in alarms(c, node)]
+
+    with installed(nodes) as releases, Cluster(nodes=nodes, command=releases.command) as c:
+        for node in nodes:
+            config = c.directory(node, "config")
+            for name, text in EXPOSED_FILES.items():
+                write_file(config / name, text, 0o600 if name == "authkeys" else 0o644)
+            write_file(config / "resource.d/vault", VAULT_SCRIPT, 0o755)
+            write_file(config / "hook", "#!/bin/sh\n", 0o777)
+            write_file(config / "server.py", TLS_SERVER)
+            write_certificate(config / "server.pem", "www.example")
+            write_secret(config / "secrets/vault", b"hunter2\n")
+        c.start()
+        wait_in_service()
+        started_at = time.monotonic()
+        for node in reversed(nodes):
+            releases.install(node, former=False)
+            c.kill(node, "pulse", "USR2")
+            wait_event(c, node, "daemon-reloaded", timeout=20)
+            until(lambda: not any("alarm-config" in alarms(c, name) for name in nodes))  # the digests agree
+            assert {(c.directory(node, "config") / name).stat().st_mode & 0o777 for name in EXPOSED_FILES} == {0o600}
+        until(lambda: len(list_alarmed()) == 2)
+        assert_nothing_lost(c.report(started_at))
+
+        for node in nodes:
+            c.power_off(node)
+        for node in nodes:
+            c.power_on(node)
+        wait_in_service()
+        assert len(list_alarmed()) == 2
+        report = c.hbctl("node1", "config", "check", "--json").out
+        codes = ("key-crc-network", "secret-in-arguments", "lvs-needs-verifycert", "program-writable")
+        assert [code for code in codes if code not in report] == []
+
+        rotated = set_up_ssh(c, "node1", {"node2": "node2"})("cluster", "rotate-key")
+        assert rotated.code == 0, rotated
+        for node in nodes:
+            (c.directory(node, "config") / "hook").chmod(0o755)
+        config = c.directory("node1", "config")
+        yaml = EXPOSED_FILES["hbcore.yaml"].replace("params: {password_file", "secrets: {password")
+        write_file(config / "hbcore.yaml", yaml)
+        write_file(config / "ldirectord.cf", EXPOSED_FILES["ldirectord.cf"] + " verifycert=no\n")
+        applied = c.hbctl("node1", "config", "apply", "--yes")
+        assert applied.code == 0, applied
+        until(lambda: not list_alarmed(), 45)
+        wait_in_service()
 
 
 def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releases: Releases) -> None:

@@ -21,6 +21,7 @@ from tests.support.cluster.database import (
 )
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
+from tests.support.cluster.node_ssh import set_up_ssh
 from tests.support.cluster.queries import alarms, group_status, until, write_file
 from tests.support.cluster.remote_admin import CLIENT
 
@@ -264,6 +265,7 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_serves_clients() -> Non
         assert_outcome(c, ["node1"], fences=0)
 
 
+@pytest.mark.needs("sshd", "ssh", "ssh-keygen")
 def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
     with DatabaseCluster(FIVE, yaml=MANUAL_FAILBACK) as c:
         start(c)
@@ -272,7 +274,8 @@ def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
         c.wait_serving("node2")
         until(lambda: c.status("node2")["quorum"]["votes"] == 4, 90)  # the fence device has restarted node1
         hbctl(c, "node2", "fence", "confirm", "node5")
-        hbctl(c, "node2", "node", "remove", "node5")
+        run_with_ssh = set_up_ssh(c, "node2", {node: node for node in ("node1", "node3", "node4")})
+        assert run_with_ssh("node", "remove", "node5", "--yes").code == 0  # health needs the rotation of the keys
         c.wait_healthy()
         c.freeze("node2")
         assert_outcome(c, ["node1", "node2", "node1"], fences=2)

@@ -181,3 +181,10 @@ def test_key_that_was_edited_on_one_node_is_not_loaded(tmp_path: Path) -> None:
 @pytest.mark.system
 def test_repeated_auth_line_selects_the_new_key(tmp_path: Path) -> None:
     assert Directories(tmp_path, f"auth 1\n{OLD}", OLD, OLD).rotate("node1").refusal is None
+
+
+def test_rotation_replaces_crc_before_hbcored_has_ever_started(tmp_path: Path) -> None:
+    cluster = Directories(tmp_path, *["auth 1\n1 crc\n"] * 3)
+    assert run_preflight(tmp_path / "node1", "node1").config is None
+    assert cluster.rotate("node1").refusal is None
+    assert run_preflight(tmp_path / "node1", "node1").config is not None

@@ -221,17 +221,13 @@ def test_discard_restores_a_deleted_file_as_private(store: VersionStore) -> None
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize(
-    ("data", "other_mode", "mode"),
-    [(b"quiescent=no\n", 0o644, 0o644), (b'passwd="x"\n', 0o644, 0o600), (b"quiescent=no\n", 0o640, 0o600)],
-)
-def test_new_file_is_private_if_it_may_hold_secrets(
-    store: VersionStore, data: bytes, other_mode: int, mode: int
-) -> None:
-    (store.config_dir / "haresources").chmod(other_mode)
-    assert staging.choose_file_mode(store.config_dir, "ldirectord.cf", data) == mode
+@pytest.mark.parametrize(("old_mode", "mode"), [(None, 0o600), (0o644, 0o600), (0o640, 0o640)])
+def test_written_file_is_private_whatever_it_contains(store: VersionStore, old_mode: int | None, mode: int) -> None:
+    if old_mode is not None:
+        (store.config_dir / "ldirectord.cf").touch()
+        (store.config_dir / "ldirectord.cf").chmod(old_mode)
     files = store.read_files()
-    store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
+    store.commit([store.read_committed().derive({**files, "ldirectord.cf": b"quiescent=no\n"}, 2.0)], files)
     assert (store.config_dir / "ldirectord.cf").stat().st_mode & 0o777 == mode
 
 
@@ -387,3 +383,12 @@ def test_committed_removal_of_ldirectord_cf_is_no_error(store: VersionStore) -> 
         store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
         watcher.poll(force=True)
         assert watcher.is_current()
+
+
+def test_existing_files_and_their_backups_become_private(store: VersionStore) -> None:
+    modes = {"haresources": 0o600, "haresources.bak": 0o600, "ha.cf~": 0o600, "shellfuncs": 0o644}
+    for name in modes:
+        (store.config_dir / name).touch()
+        (store.config_dir / name).chmod(0o644)
+    store.restrict_files()
+    assert {name: (store.config_dir / name).stat().st_mode & 0o777 for name in modes} == modes

@@ -14,6 +14,7 @@ import pytest
 from hbcore.agents import hooks
 from hbcore.agents.output import OutputStore
 from hbcore.agents.script import UserAccount, lookup_user
+from hbcore.host.storage.secret_files import SecretResolver, write_secret
 from hbcore.model.config import SECOND, Hook, HookEvent
 from hbcore.model.effects import RunHook
 from hbcore.model.events import OperationOutcome
@@ -31,8 +32,22 @@ def make_runner(directory: Path, clock_ns: list[int]) -> hooks.HookRunner:
         outputs=OutputStore(),
         output_name="hooks",
         now_ns=lambda: clock_ns[0],
-        format_message=lambda code, **_: code,
+        format_message=lambda code, **args: f"{code} {args}",
+        read_secrets=SecretResolver(directory).read_values,
     )
+
+
+async def test_hook_gets_its_secrets_and_shows_neither_them_nor_its_arguments(tmp_path: Path) -> None:
+    script = tmp_path / "hook"
+    script.write_text('#!/bin/sh\necho "cannot reach $1 as $LOGIN"; [ "$LOGIN" != CANARYstored ]\n')
+    script.chmod(0o755)
+    hook = Hook(HookEvent.ACTIVE, f"{script} https://dns.example/update/CANARYurl", secrets=(("LOGIN", "secrets/a"),))
+    runner = make_runner(tmp_path, [0])
+    missing = await runner.run(RunHook(1, "web", hook, 0))
+    assert missing.outcome is OperationOutcome.FAILED and "secret-file-unusable" in missing.detail
+    write_secret(tmp_path / "secrets/a", b"CANARYstored\n")
+    result = await runner.run(RunHook(2, "web", hook, 0))
+    assert result.outcome is OperationOutcome.FAILED and "cannot reach **** as ****" in result.detail
 
 
 async def test_hook_gets_the_documented_variables(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
@@ -62,6 +63,14 @@ async def listening(handler: ConnectionHandler, tls: ssl.SSLContext | None = Non
     """Serve on a free loopback port and yield its number."""
     async with serving(handler, tls=tls) as server:
         yield server.sockets[0].getsockname()[1]
+
+
+def write_certificate(path: Path, name: str) -> Path:
+    """Write a self-signed certificate for a host name, together with its key, and return `path`."""
+    request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+    subject = ["-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name}"]
+    path.write_bytes(subprocess.run([*request, *subject, "-keyout", "-"], check=True, capture_output=True).stdout)
+    return path
 
 
 def scripted_handler(greeting: str, replies: Mapping[str, str], received: list[str] | None = None) -> ConnectionHandler:

@@ -233,7 +233,7 @@ def test_e3_resource_that_heartbeat_misparses_is_rejected(word: str) -> None:
 
 
 def test_basic_sanity_check_configuration_gives_the_expected_errors(tmp_path: Path) -> None:
-    """Its times and keys are valid. The loopback ping node, `stonith_host` and the broadcast VIP are errors."""
+    """Its times are valid. The crc key, the loopback ping node, `stonith_host` and the broadcast VIP are errors."""
     files = {
         "ha.cf": "keepalive 10ms\ndeadtime 5\ninitdead 5\nmcast lo 225.224.223.222 694 1 1\nping 127.0.0.1\n"
         "ping_group pings 127.0.0.1\nstonith_host * null vm dummy\nnode vm dummy\n",
@@ -242,6 +242,11 @@ def test_basic_sanity_check_configuration_gives_the_expected_errors(tmp_path: Pa
     }
     result = run_preflight(write_config(tmp_path / "ha.d", files), check_host=False)
     errors = [(p.location.file, p.location.line) for p in result.problems if p.severity is Severity.ERROR]
-    assert [(file, line) for file, line in errors if line != 6] == [("ha.cf", 5), ("ha.cf", 7), ("haresources", 1)]
+    assert [(file, line) for file, line in errors if line != 6] == [
+        ("authkeys", 0),
+        ("ha.cf", 5),
+        ("ha.cf", 7),
+        ("haresources", 1),
+    ]
     assert result.keys is not None and [k.id for k in result.keys.keys] == [1, 2, 3]
-    assert any(line.startswith("authkeys:4: warning: key 3 uses crc") for line in format_problems(result.problems))
+    assert any(line.startswith("authkeys: error: key 3 uses crc") for line in format_problems(result.problems))

@@ -190,7 +190,6 @@ def test_weak_keys_give_warnings_on_their_lines() -> None:
     text = f"auth 1\n1 crc\n2 sha1 {HEX}\n3 sha1 {HEX}{HEX}\n4 sha1 {'x' * 22}\n5 md5 {'x' * 21}\n"
     _, problems = authkeys.parse(text)
     assert [(p.location.line, p.code, dict(p.args).get("bits")) for p in problems] == [
-        (2, "key-crc", None),
         (3, "key-weak", "64"),
         (6, "key-weak", "126"),
     ]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -33,8 +35,9 @@ USES = {
         ("run: sh SCRIPT.absent", GOOD, 0o755, [("program-missing", Severity.ERROR)]),
         ("run: SCRIPT", GOOD, 0o644, [("script-not-executable", Severity.ERROR)]),
         ("run: SCRIPT", GOOD.replace("\n", "\r\n"), 0o755, [("script-crlf", Severity.ERROR)]),
-        ("run: SCRIPT", GOOD, 0o757, [("program-writable", Severity.WARNING)]),
-        ("run: SCRIPT, user: nobody", GOOD, 0o757, []),
+        ("run: SCRIPT", GOOD, 0o757, [("program-writable", Severity.ERROR)]),
+        ("run: SCRIPT, user: nobody", GOOD, 0o755, []),
+        ("run: SCRIPT, user: nobody", GOOD, 0o757, [("program-writable", Severity.ERROR)]),
         ("run: SCRIPT, user: nosuchuser", GOOD, 0o755, [("program-no-user", Severity.WARNING)]),
         ("run: SCRIPT", STOPS, 0o755, [("program-stops-keepalived", Severity.ERROR)]),
         ("run: sh SCRIPT", STOPS, 0o644, [("program-stops-keepalived", Severity.ERROR)]),
@@ -55,7 +58,7 @@ def test_program_is_inspected(
     path.write_text(script, newline="")
     path.chmod(mode)
     config = parse_valid("", USES[use].format(definition.replace("SCRIPT", str(path))))
-    problems = (*commands.find_problems(config, tmp_path, Path("/proc")), *commands.find_unknown_users(config))
+    problems = (*commands.find_problems(config, tmp_path, Path("/proc")), *commands.find_user_problems(config))
     assert [(problem.code, problem.severity) for problem in enforce_refusals(problems)] == expected
 
 
@@ -72,7 +75,17 @@ def test_writable_directory_on_the_way_to_a_program_is_reported(
     shared.chmod(mode)
     config = parse_valid("", USES["check"].format(f"run: {command.format(tmp_path)}"))
     problems = commands.find_problems(config, tmp_path, Path("/proc"))
-    assert [problem.code for problem in problems] == ["program-writable"] * count
+    assert [problem.code for problem in problems if problem.is_refusal] == ["program-writable"] * count
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="changing a file's owner takes root")
+@pytest.mark.parametrize(("user", "count"), [("nobody", 0), ("daemon", 1), ("root", 1)])
+def test_program_of_a_user_is_refused_for_every_other_user(user: str, count: int, tmp_path: Path) -> None:
+    (script := tmp_path / "script").touch(0o755)
+    shutil.chown(script, "nobody")
+    config = parse_valid("", USES["hook"].format(f"run: {script}, user: {user}"))
+    problems = (*commands.find_problems(config, tmp_path, Path("/proc")), *commands.find_user_problems(config))
+    assert [problem.code for problem in problems if problem.is_refusal] == ["program-writable"] * count
 
 
 @pytest.mark.parametrize(("definition", "count"), [("link: lo", 0), ("link: nosuch0", 1), ("systemd: nosuchunit", 1)])

@@ -239,6 +239,12 @@ def run_agent(action: str, **parameters: str) -> subprocess.CompletedProcess[str
     return subprocess.run(["sh", SCRIPT_AGENT, action], env=env, capture_output=True, text=True, check=False)
 
 
+def test_script_agent_passes_secrets_in_the_environment(tmp_path: Path) -> None:
+    (script := tmp_path / "script").write_text('#!/bin/sh\nprintf "<%s>" "$@" "$password" "$OCF_RESKEY_env1"')
+    script.chmod(0o755)
+    assert run_agent("start", path=str(script), env1="password=a  $b=*").stdout == "<start><a  $b=*><>"
+
+
 def test_script_agent_passes_arguments_and_failures(tmp_path: Path) -> None:
     (script := tmp_path / "script").write_text('#!/bin/sh\nprintf "<%s>" "$@" "$OCF_RESKEY_arg1"; [ "$3" = start ]')
     script.chmod(0o755)

@@ -380,11 +380,16 @@ async def test_group_members_get_their_role_and_other_users_are_refused(path: Pa
 
 
 @pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
-async def test_read_only_groups_get_the_viewer_role_and_root_stays_admin(path: Path, cluster: FakeBackend) -> None:
+async def test_excluded_operators_are_admitted_only_as_members_of_the_viewers_group(
+    path: Path, cluster: FakeBackend
+) -> None:
     nobody, daemon = 65534, 1
-    api_server = ApiServer(cluster, path, group_roles={"daemon": "admin"}, are_groups_read_only=lambda: True)
+    roles: dict[str, Role] = {"daemon": "admin", "nogroup": "viewer"}
+    api_server = ApiServer(cluster, path, group_roles=roles, excludes_operators=lambda: True)
     await api_server.start()
-    _, lines = await _probe_as_user(nobody, [daemon], path)
+    _, lines = await _probe_as_user(daemon, [daemon], path)
+    assert "not-permitted" in str(lines[0]) and "haviewer" in str(lines[0])
+    _, lines = await _probe_as_user(daemon, [daemon, nobody], path)
     assert lines[0]["role"] == "viewer" and not cluster.actions
     async with connect(str(path)) as client:
         assert client.hello.role == "admin"

@@ -258,7 +258,7 @@ def test_shared_secrets_are_copied_only_to_a_node_that_needs_them(pair: ConfigPa
         "hbcore.yaml",
         f"schema: 1\nwitness: [{'node1' if is_witness else ''}]\n"
         "fencing: {node3: {agent: fence_apc, password_file: secrets/pdu}}\n"
-        "groups: {192.168.100.100: {resources: {db: {params: {password_file: secrets/db}}}}}\n",
+        "groups: {192.168.100.100: {resources: {db: {secrets: {password: secrets/db}}}}}\n",
     )
     for folder in (pair.here, pair.there):
         (folder / "resource.d").mkdir()

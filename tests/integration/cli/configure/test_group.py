@@ -137,12 +137,13 @@ def test_password_on_the_command_line_is_refused(place: Path) -> None:
     assert (refused.returncode, json.loads(refused.stdout)["error"]["code"]) == (2, "password-in-arguments")
 
 
-def test_plain_password_is_masked_and_reported_in_every_preview(place: Path) -> None:
+def test_committed_plain_password_is_masked_and_can_be_moved_to_a_file(place: Path) -> None:
     with (place / "haresources").open("a") as file:
         file.write("node1 192.168.100.110 httpd::password=hunter2\n")
-    (place / "haresources").chmod(0o644)
+    assert_refused(place, "secret-in-arguments", "group", "add", "192.168.100.111")
+    store = VersionStore(place)
+    store.initialize(store.read_committed(), 1.0)
     preview = hbctl_ok(place, "group", "add", "192.168.100.111", "--json")
-    assert "secret-readable" in [finding["code"] for finding in json.loads(preview)["findings"][""]]
     for text in (preview, hbctl_ok(place, "config", "show", "2"), hbctl_ok(place, "config", "diff", "2")):
         assert "httpd::password=****" in text and "hunter2" not in text
     hbctl_ok(place, "group", "edit", "192.168.100.110", "--set", "httpd", "httpd::password=****")

@@ -83,13 +83,13 @@ def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> Non
     change(place, f"resource add web named {shlex.quote(f'options={value}')} password=- --stop-timeout 2m", "x::y=z\n")
     change(place, "resource edit named --group web port=53 --monitor-interval never --on-fail move")
     resource = load_group(place, 0).resources[-1]
-    assert resource.args == (f"options={value}", "password=****", "port=53")
+    assert resource.args == (f"options={value}", "port=53") and list(dict(resource.secrets)) == ["password"]
     assert [path.read_text() for path in place.glob("secrets/[!.]*")] == ["x::y=z\n"]
     policy = resource.policy
     assert (policy.stop_ns, policy.monitor_ns, policy.on_fail) == (120 * SECOND, 0, OnFail.MOVE)
     change(place, "resource edit named --group web options= --on-fail ''")
     resource = load_group(place, 0).resources[-1]
-    assert (resource.args, resource.policy.on_fail) == (("password=****", "port=53"), OnFail.RESTART)
+    assert (resource.args, resource.policy.on_fail) == (("port=53",), OnFail.RESTART)
     assert "y=z" not in json.dumps(hbctl(place, "config history")[1])
     change(place, "resource edit named --group web password=")
     change(place, "resource remove named --group web")
@@ -203,7 +203,8 @@ def test_resource_that_is_moved_and_changed_keeps_its_policy_and_password(place:
     change(place, f"group edit web {order} --set named 'named::x=2::password=****'")
     group = load_group(place, 0)
     assert (group.title, [item.name for item in group.resources]) == ("web", ["192.168.100.111", WEB, "named", "httpd"])
-    assert (group.resources[2].args, group.resources[2].policy.stop_ns) == (("x=2", "password=****"), 99 * SECOND)
+    assert (group.resources[2].args, group.resources[2].policy.stop_ns) == (("x=2",), 99 * SECOND)
+    assert [(place / path).read_text() for path in group.secret_files] == ["secret\n"]
 
 
 def test_added_address_never_renames_its_group(place: Path) -> None:
@@ -336,6 +337,8 @@ def test_reordered_instances_of_an_agent_keep_their_own_policies(place: Path) ->
     (place / "haresources").write_text(f"node1 {WEB} named::password=a named::password=b\n")
     policies = "{'named::2': {stop_timeout: 22}, 'named::1': {stop_timeout: 11}}"
     (place / "hbcore.yaml").write_text(f"schema: 1\ngroups:\n  {WEB}:\n    resources: {policies}\n")
+    store = VersionStore(place)
+    store.initialize(store.read_committed(), 1.0)  # a change could not add them
     assert hbctl(place, f"group edit {WEB} --start-order named::2 --start-order named::1")[0] == 0
     resources = load_group(place, 0).resources[1:]
     assert [(item.args[0], item.policy.stop_ns // SECOND) for item in resources] == [

@@ -71,7 +71,7 @@ def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
     auth, key = read_directives(place / "authkeys")
     assert auth == "auth 1" and re.fullmatch(r"1 sha256 [0-9a-f]{64}", key)
     modes = [stat.S_IMODE((place / name).stat().st_mode) for name in ("ha.cf", "authkeys", "haresources")]
-    assert modes == [0o644, 0o600, 0o644]
+    assert modes == [0o600, 0o600, 0o600]
     for name in ("ha.cf", "authkeys", "haresources"):
         text = (place / name).read_text()
         assert text.count("# ") >= 2 and "{" not in text and max(map(len, text.splitlines())) <= 100
@@ -174,7 +174,7 @@ USAGE_ERRORS: dict[tuple[str, ...], str] = {
     ("--peer", "node2", "--peer-address", "172.16.0.1"): "is not in a local subnet",
     ("--peer", "node2", "--ping", "router"): "--ping: router is not a valid IPv4 address",
     ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not a valid script name",
-    ("--peer", "node2", "--service", "ocf:heartbeat:mysql::password=x"): "world-readable",
+    ("--peer", "node2", "--service", "ocf:heartbeat:mysql::password=x"): "stores it as a secret",
 }
 CHECK_ERRORS = {  # detected by checking the generated files
     ("--address", "192.168.100.100", "--service", "frobnicator"): "script frobnicator not found",

@@ -96,7 +96,8 @@ def test_any_value_is_stored_so_that_the_agent_receives_it(value: str) -> None:
         ("ocf:a:b::x=1::passive=true", "ocf:a:b::x=1::passive=true", []),
         ("ocf:a:b::passwd=p::x=a b::y=1", "ocf:a:b::y=1", ["passwd_file", "x"]),
         (f"ocf:a:b::x={'a' * 300}", "ocf:a:b", ["x"]),
-        ("db::one::password=p::y=1", "db::one", ["password_file", "y"]),
+        ("db::one::password=p::y=1", "db::one::y=1", ["password"]),
+        ("db::one::x=a b::y=1", "db::one", ["x", "y"]),
         ("Filesystem::/dev/sdb::/my data::xfs", "Filesystem::/dev/sdb", ["directory", "fstype"]),
         ("IPv6addr::2001:db8::5/64", "IPv6addr::2001:db8::5/64", []),
     ],
@@ -115,9 +116,34 @@ def test_masked_value_keeps_the_previous_secret() -> None:
         resource_spec.store_spec(f"ocf:a:c::passwd={MASK}", previous)
 
 
-def test_secret_is_never_left_in_haresources() -> None:
+def test_argument_without_a_name_cannot_follow_one_that_is_moved() -> None:
     with pytest.raises(resource_spec.ArgumentOrderError):
-        resource_spec.store_spec("db::password=p::positional")
+        resource_spec.store_spec("db::x=a b::positional")
+
+
+def test_new_password_of_a_script_is_no_argument() -> None:
+    files = store("db::password=p::one::x=a b")
+    config, errors = load(files)
+    resource = config.groups[0].resources[1]
+    assert (resource.args, list(dict(resource.environment_secrets)), errors) == (("one", "x=a b"), ["password"], [])
+    stored = group_edit.list_resources(files, 0)[1]
+    assert resource_spec.store_spec(resource_spec.format_spec(stored), stored) == stored
+
+
+@pytest.mark.parametrize(("section", "key"), [("params", "password_file"), ("secrets", "password")])
+def test_changed_password_reaches_a_script_as_the_old_one_did(section: str, key: str) -> None:
+    files = with_params("db", f"{{{key}: secrets/old}}")
+    files = GroupFiles(files.haresources, files.yaml.replace("params", section))
+    edited = resource_spec.update_params(group_edit.list_resources(files, 0)[1], {"password": "new"})
+    ((path, value),) = edited.new_secrets
+    assert value == "new"
+    assert group_edit.set_params(files, 0, 1, edited.params).yaml == files.yaml.replace("secrets/old", path)
+
+
+@pytest.mark.parametrize("word", ["ocf:a:b", "systemd:nginx.service", "Filesystem::/dev/sdb::/srv"])
+def test_only_a_script_takes_secrets(word: str) -> None:
+    files = with_params(word, "{TOKEN: secrets/a}")
+    assert load(GroupFiles(files.haresources, files.yaml.replace("params", "secrets")))[1] == ["secrets-unsupported"]
 
 
 def test_warning_about_a_shared_service_hides_a_password_with_spaces() -> None:
