@@ -18,6 +18,7 @@ from hbcore.daemon.monitors import checks
 from hbcore.daemon.monitors.checks import CheckSupervisor
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.host.storage.secret_files import write_secret
 from hbcore.model.config import Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.events import CheckChanged
@@ -89,6 +90,16 @@ async def running(directory: Path, **definitions: str) -> AsyncIterator[Node]:
         with contextlib.suppress(asyncio.CancelledError):
             await task
         assert not any(map(read_cmdline, pids)), "the checker outlives its connection"
+
+
+async def test_command_gets_its_secret_and_does_not_fail_without_it(tmp_path: Path) -> None:
+    command = """run: "sh -c 'echo got $PW; [ $PW = CANARYstored ]'", secrets: {PW: secrets/pw}"""
+    async with running(tmp_path, login=f"{command}, {FAST}") as node:
+        await async_until(lambda: any("secrets/pw" in status.output for status in node.supervisor.list_statuses()))
+        assert node.changes("login") == []
+        write_secret(tmp_path / "secrets/pw", b"CANARYstored\n")
+        await async_until(lambda: node.changes("login") == [True])
+        assert "got ****" in node.status("login").output
 
 
 async def test_each_kind_passes_and_fails_with_a_reason(tmp_path: Path) -> None:
