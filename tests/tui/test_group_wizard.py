@@ -59,6 +59,7 @@ async def running_wizard(
     directory: Path, monkeypatch: pytest.MonkeyPatch, glyphs: Glyphs | None = None
 ) -> AsyncIterator[TuiDriver]:
     context = AdminContext(config_dir=write_config(directory / "ha.d", {**BASE, **FILES}), local_only=True)
+    context.store.initialize(context.store.read_committed(), 1.0)  # a change could not add the password of `named`
     monkeypatch.setenv("HBCORE_NODE", "node1")
 
     async def answer(method: str, params: ApiStruct) -> Any:
