@@ -21,6 +21,7 @@ from hbcore.daemon.drivers.fencing import Fencer
 from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
+from hbcore.daemon.monitors.writable_mounts import WritableMountMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.host import clock
@@ -76,6 +77,7 @@ class EffectExecutor:
         claims: StandbyClaims,
         release_check: ReleaseCheck,
         disk_space: DiskSpaceMonitor,
+        writable_mounts: WritableMountMonitor,
         arp: NeighborService,
         disk: StateWriter,
         records: RecordStore,
@@ -99,6 +101,7 @@ class EffectExecutor:
             claims: Holds the disks of groups that run elsewhere.
             release_check: Verifies that an unmounted disk is no longer in use.
             disk_space: Detects full file systems.
+            writable_mounts: Detects file systems that have failed.
             arp: Sends probes and announcements.
             disk: Writes the persistent state.
             records: Writes the records of the resources that may be running.
@@ -131,6 +134,7 @@ class EffectExecutor:
         self._claims = claims
         self._release_check = release_check
         self._disk_space = disk_space
+        self._writable_mounts = writable_mounts
         self._arp = arp
         self._disk = disk
         self._boost = boost
@@ -185,6 +189,7 @@ class EffectExecutor:
             return
         self._operation_count += run.operation != "status"
         await self._claims.wait_released(run)
+        await self._writable_mounts.prepare(run)
         if run.is_long_start:
             self._long_starts[run.op] = clock.now_ns()
         result = await self._runner.run(
@@ -200,6 +205,7 @@ class EffectExecutor:
         )
         self._long_starts.pop(run.op, None)
         result = await self._release_check.verify(run, result)
+        result = await self._writable_mounts.verify(run, result)
         if run.operation == "start" and result.outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN):
             await self._disk_space.measure(run.group)  # before the engine unmounts the group's disks
         self._operation_count -= run.operation != "status"

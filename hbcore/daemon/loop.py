@@ -59,6 +59,7 @@ from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
 from hbcore.daemon.monitors.unlisted_disks import watch_unlisted_disks
+from hbcore.daemon.monitors.writable_mounts import WritableMountMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -167,6 +168,7 @@ class DaemonLoop:
         arp = self._network.arp
         self._mounts = NetworkMountMonitor(self._engine.state.groups.values)
         self._disk_space = DiskSpaceMonitor(self._engine.state)
+        self._writable_mounts = WritableMountMonitor(self._engine.state.groups.values, self._runtime / "writable")
         self._last_served = LastServedMonitor(self._engine.state, state_dir)
         self._link_diagnoser = LinkDiagnoser(config.links, addresses)
         self._link_monitors = [(peer, PeerLinkMonitor(peer)) for peer in self._engine.state.peers.values()]
@@ -252,6 +254,7 @@ class DaemonLoop:
             claims=self._claims,
             release_check=self._release_check,
             disk_space=self._disk_space,
+            writable_mounts=self._writable_mounts,
             arp=arp,
             fencer=self._fencer,
             boost=self._boost,
@@ -861,6 +864,7 @@ class DaemonLoop:
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.is_disk_full = self._disk.is_full
         self._inputs.full_data_disks = tuple(sorted(self._disk_space.full))
+        self._inputs.impaired_mounts = tuple(self._writable_mounts.iter_impaired())
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.busy_disks = self._claims.list_busy()
         self._inputs.unreleased_disks = self._release_check.list_busy()

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +15,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
-from hbcore.config.mounts import is_writable_local_mount
+from hbcore.config.mounts import find_mount_point, is_writable_local_mount
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.reasons import (
     build_reason_args,
@@ -305,6 +306,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     if group.replicas and not state.is_witness:
         _add_replication_alarms(state, group, inputs, now_ns, alarm)
     _add_disk_space_alarm(group, inputs, alarm)
+    _add_write_alarms(state, group, inputs, alarm)
     _add_overdue_alarm(state, group, inputs, now_ns, alarm)
     if group.frozen:
         if len(nodes := _running_nodes(state, group, now_ns)) > 1:
@@ -327,17 +329,33 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
 
 def _add_disk_space_alarm(group: Group, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
     """Raise an alarm for the group's full file systems, with a repair in which only the cluster mounts them."""
-    directories = [disk.directory for disk in inputs.full_data_disks if disk.group == group.name]
+    measured = [os.path.normpath(disk.directory) for disk in inputs.full_data_disks if disk.group == group.name]
+    directories = list(dict.fromkeys((*measured, *_list_impaired_mounts(group, inputs, "full"))))
     if not directories:
         return
     display_name = group.definition.display_name
     repair = coded("free-space", group=display_name)
     for resource in reversed(group.definition.resources):  # find the first service after the last file system
-        if resource.filesystem is not None:
+        if find_mount_point(resource):
             break
         if resource.is_service:
             repair = coded("free-space-without-service", group=display_name, resource=resource.name)
     alarm("alarm-data-disk-full", group.name, group=display_name, paths=abbreviate_names(directories), repair=repair)
+
+
+def _add_write_alarms(state: EngineState, group: Group, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
+    """Raise the alarms for file systems that are slow or were mounted read-only. A hung share has its own."""
+    hung = {os.path.normpath(mount.directory) for mount in inputs.hung_mounts}
+    for condition, code in (("slow", "alarm-data-disk-slow"), ("read-only", "alarm-data-disk-read-only")):
+        if paths := [path for path in _list_impaired_mounts(group, inputs, condition) if path not in hung]:
+            args = {"group": group.definition.display_name, "node": state.node_name}
+            alarm(code, group.name, paths=abbreviate_names(paths), **args)
+
+
+def _list_impaired_mounts(group: Group, inputs: StatusInputs, condition: str) -> list[str]:
+    return [
+        item.directory for item in inputs.impaired_mounts if (item.group, item.condition) == (group.name, condition)
+    ]
 
 
 def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:

@@ -20,6 +20,7 @@ from hbcore.daemon.monitors.disk_space import DataDisk
 from hbcore.daemon.monitors.shared_disks import RequiredDisk
 from hbcore.daemon.monitors.units import UnitWarning
 from hbcore.daemon.monitors.unlisted_disks import UnlistedDisk
+from hbcore.daemon.monitors.writable_mounts import ImpairedMount
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.membership.peer import PeerView
@@ -57,6 +58,7 @@ class StatusInputs(Struct):
     checks: list[CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
     new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
     full_data_disks: tuple[DataDisk, ...] = ()  # DiskSpaceMonitor.full
+    impaired_mounts: tuple[ImpairedMount, ...] = ()  # WritableMountMonitor.iter_impaired
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
     replicas: Mapping[str, ReplicaDetails] = field(default_factory=dict)  # by DRBD resource, once it is read
     scsi_key_error: str = ""  # ScsiKeyMonitor.error

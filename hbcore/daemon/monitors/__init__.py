@@ -2,8 +2,8 @@
 
 `hbcore.daemon.loop` runs the monitors in background tasks. `interfaces` follows netlink events, and sends the facts
 that `host_facts` derives to the engine and to pulse. `checks` supervises the health checks, and passes their results to
-the engine, and `replicas` reads the state of DRBD for its driver. The others mainly feed the status and the event
-log:
+the engine, `writable_mounts` fails the monitor of a file system that rejects writes, and `replicas` reads the state of
+DRBD for its driver. The others mainly feed the status and the event log:
 
 - `link_state` detects silent links and late heartbeats, and `link_diagnosis` finds out why a link is silent.
 - `network_mounts` detects hung network shares, so that they are not mistaken for failed resources.

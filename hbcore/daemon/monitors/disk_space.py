@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from hbcore.config.mounts import is_writable_local_mount
+from hbcore.config.mounts import find_mount_point, is_writable_local_mount
 from hbcore.engine.groups.group import Group
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
@@ -74,3 +74,5 @@ def _iter_mounted_disks(group: Group) -> Iterator[DataDisk]:
         if entry.resource.filesystem is not None and is_writable_local_mount(entry.resource):
             _, directory, _ = entry.resource.filesystem
             yield DataDisk(group.name, directory)
+        elif entry.resource.filesystem is None and (directory := find_mount_point(entry.resource)):
+            yield DataDisk(group.name, directory)  # a mount unit; the measurement skips it if remote or read-only

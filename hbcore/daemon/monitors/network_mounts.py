@@ -8,13 +8,15 @@ group, because its server may be down. The check of that server moves it if anot
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-from hbcore.config.mounts import Mount, iter_mounts
+from hbcore.config.mounts import Mount, find_mount_point, iter_mounts
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.host.process.run import kill_process
+from hbcore.host.procfs import list_mounts
 from hbcore.host.timer_alignment import sleep_until_tick
+from hbcore.model.config import GroupDef
 
 POLL_INTERVAL_S = 10.0
 STAT_TIMEOUT_S = 5.0
@@ -59,8 +61,8 @@ class NetworkMountMonitor:
         return {mount.group.name for mount in self.hung}.intersection(groups)
 
     def _list_mounts(self, phases: Collection[GroupPhase]) -> list[Mount]:
-        groups = (group.definition for group in self._groups() if group.phase in phases)
-        return [mount for mount in iter_mounts(groups) if mount.is_network_share]
+        groups = [group.definition for group in self._groups() if group.phase in phases]
+        return [mount for mount in (*iter_mounts(groups), *_iter_unit_mounts(groups)) if mount.is_network_share]
 
     async def _probe(self, mount: Mount) -> bool:
         """Return True if the share responds, even with an error.
@@ -84,6 +86,20 @@ class NetworkMountMonitor:
             return mount not in self.hung
         self._probes[mount.directory] = process
         return await _wait_or_kill(process)
+
+
+def _iter_unit_mounts(groups: Sequence[GroupDef]) -> Iterator[Mount]:
+    """Yield what the groups' mount units have mounted. The configuration does not name it, so the kernel is asked."""
+    owners = {
+        directory.replace("\\", r"\134").replace(" ", r"\040"): (group, directory)
+        for group in groups
+        for resource in group.resources
+        if resource.filesystem is None and (directory := find_mount_point(resource))
+    }
+    topmost = {entry.directory: entry for entry in list_mounts() if entry.directory in owners} if owners else {}
+    for name, entry in topmost.items():
+        group, directory = owners[name]
+        yield Mount(group, entry.source, directory, entry.fstype)
 
 
 async def _wait_or_kill(process: asyncio.subprocess.Process) -> bool:

@@ -491,6 +491,10 @@ MESSAGES: dict[str, str] = {
     "no history is recorded and configuration changes may fail",
     "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason})",
     "alarm-data-disk-full": "{group}: {paths} is full",
+    "alarm-data-disk-slow": "{group}: a write to {paths} on {node} has not finished in time",
+    "alarm-data-disk-read-only": "{group}: {paths} on {node} is read-only, although it is configured to be writable",
+    "disk-io-error": "a write to {directory} failed with an I/O error",
+    "disk-became-read-only": "{directory} has become read-only",
     "free-space": "Free space on the node that runs {group}",
     "free-space-without-service": "Free space on the node that runs {group}. If it cannot start, first run `hbctl "
     "resource disable {resource} --group {group}` and `hbctl group cleanup {group}`, and enable the resource afterward",

@@ -38,6 +38,7 @@ MESSAGES: dict[str, str] = {
     "incident-share": "the file share of {group} hangs on {node}",
     "incident-drbd-blocked": "DRBD blocks access to the data of {group}",
     "incident-data-disk-full": "the disk of {group} is full",
+    "incident-data-disk-writes": "{group} cannot write to its disk",
     "incident-cannot-run": "{group} cannot run on {node}",
     "incident-no-leader": "{group} has no primary",
     "incident-check-failed": "a health check of {group} fails on {node}",

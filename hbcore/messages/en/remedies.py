@@ -128,6 +128,9 @@ MESSAGES: dict[str, str] = {
     "Otherwise change its address",
     "remedy-why-vip-foreign": "Find the host with MAC {mac}, and remove {ip} from it",
     "remedy-alarm-share": "Check the server of {share} and the network",
+    "remedy-alarm-data-disk-slow": "Check the storage and its paths, and run `dmesg` on {node}",
+    "remedy-alarm-data-disk-read-only": "Run `dmesg` on {node}, repair the disk and restart {group}. If it is meant "
+    "to be read-only, add the mount option ro",
     "remedy-alarm-data-disk-full": "Do not mount the disk by hand. {repair}",
     "remedy-why-address-on-port": "`hbctl config check` shows which interface to use",
     "remedy-why-sbd-stopped": "Start sbd on {node}",

@@ -30,7 +30,7 @@ from tests.support.engine.two_nodes import boot_both
 pytestmark = [
     pytest.mark.system,
     pytest.mark.timeout(300),
-    pytest.mark.needs("mkfs.ext4", "losetup", "unshare", "/usr/lib/ocf/resource.d/heartbeat/Filesystem"),
+    pytest.mark.needs("mkfs.ext4", "losetup", "unshare", "fsfreeze", "/usr/lib/ocf/resource.d/heartbeat/Filesystem"),
     pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount"),
 ]
 
@@ -99,6 +99,22 @@ def count_failures(c: DatabaseCluster, node: str) -> int:
 def run_hbctl(c: DatabaseCluster, command: str) -> None:
     result = c.hbctl("node1", *command.split(), "--yes")
     assert result.code == 0, result
+
+
+def test_aborted_file_system_is_mounted_again_and_a_frozen_one_only_raises_an_alarm(tmp_path: Path) -> None:
+    with running_pair(tmp_path, options="resources: {Filesystem: {monitor_interval: 1}}") as (c, _):
+        until(lambda: group_status(c, "node1")["state"] == "started")
+        assert c.run("node1", "mount", "-o", "remount,abort", "/srv/data").code == 0
+        wait_event(c, "node1", "resource-failed")
+        until(lambda: c.run("node1", "sh", "-c", "mountpoint /srv/data && touch /srv/data/row").code == 0, 60)
+        until(lambda: group_status(c, "node1")["state"] == "started", 60)
+        assert c.run("node1", "fsfreeze", "--freeze", "/srv/data").code == 0
+        try:
+            assert "/srv/data" in until(lambda: alarms(c, "node1").get("alarm-data-disk-slow"), 60)
+        finally:
+            c.run("node1", "fsfreeze", "--unfreeze", "/srv/data")
+        until(lambda: "alarm-data-disk-slow" not in alarms(c, "node1"))
+        assert (count_failures(c, "node1"), c.fence_count()) == (1, 0)
 
 
 def test_standby_refuses_the_disk_until_an_owner_with_a_container_is_fenced(tmp_path: Path) -> None:
