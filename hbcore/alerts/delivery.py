@@ -96,8 +96,7 @@ def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
         texts = [merge_messages(messages, request.dropped, time.time()) for _, messages in pending]
     threads = []
     for (destination, messages), (title, body) in zip(pending, texts, strict=True):
-        kind = max((message.kind for message in messages), key=get_args(AlertKind).index, default="info")
-        thread = threading.Thread(target=_send, args=(destination, title, body, kind, errors), daemon=True)
+        thread = threading.Thread(target=_send, args=(destination, title, body, messages, errors), daemon=True)
         thread.start()
         threads.append((destination, thread))
     deadline = time.monotonic() + DELIVERY_TIMEOUT_S
@@ -192,13 +191,18 @@ def format_location(location: SourceLocation) -> str:
     return f"{location.file}:{location.line}"
 
 
-def _send(destination: AlertDestination, title: str, body: str, kind: AlertKind, errors: dict[str, str]) -> None:
+def _send(
+    destination: AlertDestination, title: str, body: str, messages: Sequence[AlertMessage], errors: dict[str, str]
+) -> None:
     """Send one notification, in its own thread, and store the error in `errors`; "" means success."""
+    kinds = [message.kind for message in messages]
+    kind: AlertKind = max(kinds, key=get_args(AlertKind).index, default="info")
+    fields = [message.fields for message in messages]
     try:
         if not title:
             reason = ""
         elif isinstance(destination.notifier, Webhook):
-            reason = sanitize_text(post_alert(destination.notifier, title, body, kind), MAX_REPLY_CHARS)
+            reason = sanitize_text(post_alert(destination.notifier, title, body, kind, fields), MAX_REPLY_CHARS)
         else:
             reason = _notify_service(destination.notifier, title, body, kind)
     except Exception as error:  # apprise has about a hundred plugins, which may raise anything

@@ -1,4 +1,4 @@
-"""Check for incidents once a second, queue notifications and have a helper process deliver them.
+"""Check for incidents and outages once a second, queue notifications and have a helper process deliver them.
 
 The incidents and the queue survive a restart of the daemon. No cluster decision waits for or depends on alerting, and
 a bug here does not stop the daemon.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 import traceback
 from collections import deque
@@ -19,8 +20,22 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore import python_argv
-from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert
-from hbcore.alerts.notifications import Notification, NotificationTable, record_peer_notification, update_notifications
+from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert, compose_outage_alert
+from hbcore.alerts.notifications import (
+    Notification,
+    NotificationTable,
+    get_turn_delay_s,
+    record_peer_notification,
+    update_notifications,
+)
+from hbcore.alerts.outage_ledger import (
+    ALERT_SENT,
+    CLOCK_ERROR_S,
+    OUTAGE_SENT,
+    RESOLUTION_SENT,
+    OutageLedger,
+    get_reported_time,
+)
 from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
@@ -35,8 +50,7 @@ from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
 
-ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-resolved-sent"  # event codes that inform the other nodes
-RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, *MANUAL_FENCE_CODES)
+RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, OUTAGE_SENT, *MANUAL_FENCE_CODES)
 
 POLL_INTERVAL_S = 1.0
 IDLE_POLL_FACTOR = 5  # while nothing changes, the status is checked only on every fifth poll
@@ -62,12 +76,16 @@ class AlertState(Struct):
         dropped: The number of messages discarded from the queue since the last successful delivery.
         manually_fenced: For each node that an operator has fenced, the incarnation (run of hbcored) that it had then.
             Losing that incarnation is not an incident.
+        reported_until: For `OutageLedger`, the latest `AlertMessage.reports_until` of this node's alerts, by subject.
+        watching_since: The Unix time from which this node reports outages; 0 before its first status.
     """
 
     incidents: dict[str, Notification] = field(default_factory=dict)
     queue: list[AlertMessage] = field(default_factory=list)
     dropped: int = 0
     manually_fenced: dict[str, int] = field(default_factory=dict)
+    reported_until: dict[str, float] = field(default_factory=dict)
+    watching_since: float = 0.0
 
 
 class DeliveryFailure(Struct, frozen=True):
@@ -174,12 +192,20 @@ class AlertDispatcher:
         self._state = AlertState()
         self._saved_state = b""
         self._reachable_count = 0
-        self._warm_up_until = 0.0  # monotonic
+        self._warm_up_until = 0.0  # monotonic, as are the next two
+        self._started_at = time.monotonic()
+        self._outages_due_at = math.inf  # when this node must send the next alert about outages
+        self._has_new_events = True  # since the outages were last computed
 
     @property
     def incidents(self) -> NotificationTable:
         """The current and recently resolved incidents."""
         return self._state.incidents
+
+    @property
+    def has_unreported_outages(self) -> bool:
+        """True while this node would send an alert about an outage, unless it learns that another node has."""
+        return self._outages_due_at < math.inf
 
     @property
     def failures(self) -> Sequence[DeliveryFailure]:
@@ -197,6 +223,7 @@ class AlertDispatcher:
 
     def record_event(self, event: ClusterEvent) -> None:
         """Queue an event from any node for the next poll, if it is relevant to alerting."""
+        self._has_new_events = True
         if event.code in RELEVANT_EVENT_CODES:
             self._events.append(event)
 
@@ -204,6 +231,7 @@ class AlertDispatcher:
         """Detect incidents and deliver notifications until canceled. Return at once if there are no targets."""
         if not self._targets:
             return
+        self._started_at = time.monotonic()
         with contextlib.suppress(OSError, msgspec.MsgspecError):
             self._state = msgspec.json.decode(self._path.read_bytes(), type=AlertState)
             # A state file that survived a reboot has times from the previous monotonic clock.
@@ -235,7 +263,7 @@ class AlertDispatcher:
             polls += 1
             generation = self._get_generation()
             is_busy = self._events or self._state.incidents or self._peer_alarms.is_active
-            if generation != last_generation or is_busy or polls % IDLE_POLL_FACTOR == 0:
+            if generation != last_generation or is_busy or self._must_check_outages() or polls % IDLE_POLL_FACTOR == 0:
                 last_generation = generation
                 if (status := self._get_status()) is not None:
                     self._process_status(self._peer_alarms.add_to(status))
@@ -260,18 +288,49 @@ class AlertDispatcher:
             state.incidents, status, incidents, now, planned=planned, taken_over=taken_over, warming_up=is_warming_up
         )
         state.incidents = dict(table)
-        for entry in to_notify:
-            self._drop_superseded(entry.key, resolved=entry.resolved)
-            state.queue.append(compose_alert(entry, status))
+        has_queued = bool(to_notify or self._must_check_outages()) and self._queue_alerts(to_notify, status, now)
         recent = [item for item in state.queue if status.at - item.at < MAX_MESSAGE_AGE_S][-MAX_QUEUED_MESSAGES:]
         recent = recent or state.queue[-1:]  # only its delivery shows that a failed target works again
         state.dropped += len(state.queue) - len(recent)
         state.queue = recent
         has_regained_contact = 0 < self._reachable_count < len(status.reachable_nodes)  # the targets may be back too
         self._reachable_count = len(status.reachable_nodes)
-        if to_notify or has_regained_contact:
+        if has_queued or has_regained_contact:
             self._delivery_needed.set()
         self._save_state()
+
+    def _must_check_outages(self) -> bool:
+        return self._has_new_events or time.monotonic() >= self._outages_due_at
+
+    def _queue_alerts(self, to_notify: Sequence[Notification], status: ClusterStatus, now: float) -> bool:
+        """Queue the alerts about incidents, then those that are due about other outages. Return True if any was."""
+        state = self._state
+        started_at = status.at - (now - self._started_at)
+        state.watching_since = min(state.watching_since or started_at, status.at)  # the clock may have been set back
+        state.reported_until = {
+            key: at for key, at in state.reported_until.items() if status.at - at < MAX_MESSAGE_AGE_S
+        }
+        events = self._get_events(MAX_INCIDENT_EVENTS)
+        ledger = OutageLedger(events, status, state.reported_until, state.watching_since)
+        messages = []
+        for entry in to_notify:
+            self._drop_superseded(entry.key, resolved=entry.resolved)
+            outages = ledger.list_for_incident(entry.key, entry.since, entry.until or status.at)
+            messages.append(compose_alert(entry, status, outages))
+            if not entry.resolved:
+                ledger.mark_reported(entry.key, status.at)
+        self._has_new_events = False
+        self._outages_due_at = math.inf
+        for key, outages in ledger.list_unreported().items():
+            # A daemon that has just started may not have received the other nodes' events yet.
+            due_at = max(ledger.get_due_time(outages[0]), started_at + WARM_UP_S) + get_turn_delay_s(status)
+            if due_at <= status.at:
+                messages.append(compose_outage_alert(key, outages, status))
+            else:
+                self._outages_due_at = min(self._outages_due_at, now + due_at - status.at)
+        state.reported_until |= {message.subject: message.reports_until for message in messages if not message.resolved}
+        state.queue += messages
+        return bool(messages)
 
     def _drain_events(self) -> list[ClusterEvent]:
         events = list(self._events)
@@ -295,6 +354,13 @@ class AlertDispatcher:
         elif event.code == TAKEN_OVER:
             is_planned = get_argument(event.coded, "peer") in self._state.manually_fenced  # it may have rebooted by now
             return event.node == status.node and not is_planned
+        elif event.code == OUTAGE_SENT:
+            if event.node != status.node:  # it has taken its turn because this node could not deliver
+                until = get_reported_time(event) + CLOCK_ERROR_S
+                queue = self._state.queue
+                self._state.queue = [
+                    item for item in queue if item.subject != event.subject or item.outages_until > until
+                ]
         elif event.node != status.node or event.subject not in self._state.incidents:  # or its own, before a reboot
             resolved = event.code == RESOLUTION_SENT
             cause = Message(code=ALERT_SENT, text=get_argument(event.coded, "cause") or event.text)
@@ -390,11 +456,10 @@ class AlertDispatcher:
             entry = self._state.incidents.get(message.subject)
             title = message.texts[0]
             cause = entry.cause.coded if entry is not None else get_argument(title, "cause") or title
-            self._log_event(
-                LogEvent(
-                    RESOLUTION_SENT if message.resolved else ALERT_SENT, (("cause", cause),), about=message.subject
-                )
-            )
+            code = OUTAGE_SENT if message.outages_until else RESOLUTION_SENT if message.resolved else ALERT_SENT
+            # The message says nothing about the outages that have happened while it was waiting.
+            age = ("seconds", f"{time.time() - message.reports_until:.2f}")
+            self._log_event(LogEvent(code, (("cause", cause), age), about=message.subject))
         return (
             None
             if complete

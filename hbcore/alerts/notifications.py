@@ -381,12 +381,15 @@ def _has_spread(entry: Notification, triggers: Sequence[_Trigger], status: Clust
     return any(not item.is_acknowledged and now - entry.parts[item.part] >= item.delay_s + wait_s for item in new)
 
 
-def _get_wait_s(triggers: Sequence[_Trigger], status: ClusterStatus) -> float:
+def get_turn_delay_s(status: ClusterStatus) -> float:
     """Return how long this node leaves to the others: NODE_STAGGER_S for each server whose turn is earlier."""
-    turn = _list_senders(status).index(status.node)
+    return NODE_STAGGER_S * _list_senders(status).index(status.node)
+
+
+def _get_wait_s(triggers: Sequence[_Trigger], status: ClusterStatus) -> float:
     if any(get_alarm_kind(trigger.code).is_peer_alive for trigger in triggers):
-        turn += 1  # the lost node still answers for a group, so it is up and reports first
-    return NODE_STAGGER_S * turn
+        return get_turn_delay_s(status) + NODE_STAGGER_S  # the lost node answers for a group, so it reports first
+    return get_turn_delay_s(status)
 
 
 def _is_resolution_due(entry: Notification, status: ClusterStatus, now: float) -> bool:

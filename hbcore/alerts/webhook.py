@@ -2,7 +2,7 @@
 
 The path and query are sent byte for byte, because a receiver may verify a signature over them. That rules out Apprise's
 JSON plugin, which takes the query for its own options, and the requests library beneath it, which normalizes escapes
-and dot segments. The payload and the timeout are those of that plugin, so that a receiver works with both.
+and dot segments. The payload extends that plugin's, and the timeout is the same, so that a receiver works with both.
 """
 
 from __future__ import annotations
@@ -15,12 +15,14 @@ import ssl
 import string
 import urllib.error
 import urllib.request
+from collections.abc import Sequence
 from urllib.parse import parse_qsl, quote, unquote_to_bytes, urljoin, urlsplit
 
 import certifi
 from msgspec import Struct
+from msgspec.structs import asdict
 
-from hbcore.alerts.compose import AlertKind
+from hbcore.alerts.compose import AlertFields, AlertKind
 
 SCHEMES = ("http", "https")
 TIMEOUT_S = 4.0  # for the connection, and for each read
@@ -73,10 +75,14 @@ def parse_webhook(url: str) -> Webhook | None:
     )
 
 
-def post_alert(webhook: Webhook, title: str, message: str, kind: AlertKind) -> str:
-    """Send an alert. Return "" if it was accepted, or else the reason, which may quote the receiver."""
+def post_alert(webhook: Webhook, title: str, message: str, kind: AlertKind, fields: Sequence[AlertFields]) -> str:
+    """Send an alert. Return "" if it was accepted, or else the reason, which may quote the receiver.
+
+    `fields` has an entry for each of the messages that were merged into the alert. The title is that of the first.
+    """
     payload = {"version": "1.0", "title": title, "message": message, "attachments": [], "type": kind}
-    data: bytes | None = json.dumps(payload).encode()
+    alerts = [asdict(item) for item in fields]
+    data: bytes | None = json.dumps({**payload, **alerts[0], "alerts": alerts}).encode()
     current = webhook
     try:
         opener = _build_opener(verifies=webhook.verifies)

@@ -58,6 +58,7 @@ from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
+from hbcore.daemon.monitors.tunnel import TunnelMonitor
 from hbcore.daemon.monitors.unlisted_disks import watch_unlisted_disks
 from hbcore.daemon.monitors.writable_mounts import WritableMountMonitor
 from hbcore.daemon.priority import PriorityBoost
@@ -280,6 +281,7 @@ class DaemonLoop:
             on_clock=self._event_log.record_clock_offset,
             log=self._log,
         )
+        self._tunnels = TunnelMonitor(self._engine.state, self._runtime, lambda: self._peers.unreachable)
         self._config_worker = ConfigWorkerClient(
             Path(hello.config_dir),
             self._runtime,
@@ -521,6 +523,7 @@ class DaemonLoop:
             self._watch_installation(),
             self._mounts.watch(),
             self._disk_space.watch(),
+            self._tunnels.watch(),
             self._watch_fence_devices(),
             self._scsi_key.watch(),
             self._directors.run(),
@@ -873,6 +876,7 @@ class DaemonLoop:
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
+        self._inputs.tunnel_faults = self._tunnels.faults
         self._inputs.unit_warnings = self._unit_gates.warnings
         self._inputs.unmonitored_groups = self._unit_gates.unmonitored_groups
         self._inputs.alert_failures = self._alerts.failures

@@ -15,8 +15,9 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from msgspec import Struct
 
-from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT
 from hbcore.alerts.notifications import NotificationTable
+from hbcore.alerts.outage_ledger import ALERT_SENT, OUTAGE_KEY_PREFIX, OUTAGE_SENT, RESOLUTION_SENT
+from hbcore.api.analysis.outages import get_seconds
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded, get_argument
@@ -28,7 +29,7 @@ _QUERY_LINE = re.compile(r'host="([^"]*)" value="([\w=-]*)"')
 
 
 class SentNotice(Struct, frozen=True, array_like=True):
-    """The fields of an "alert-sent" or "alert-resolved-sent" event."""
+    """The fields of an ALERT_SENT, RESOLUTION_SENT or OUTAGE_SENT event."""
 
     node: str
     id: int
@@ -36,21 +37,28 @@ class SentNotice(Struct, frozen=True, array_like=True):
     subject: str
     resolved: bool
     cause: str
+    seconds: float = 0.0
 
     def to_event(self) -> ClusterEvent:
         code = RESOLUTION_SENT if self.resolved else ALERT_SENT
-        text = coded(code, cause=self.cause[:MAX_CAUSE_CHARS])
+        if self.subject.startswith(OUTAGE_KEY_PREFIX):
+            code = OUTAGE_SENT
+        text = coded(code, cause=self.cause[:MAX_CAUSE_CHARS], seconds=f"{self.seconds:.2f}")
         return ClusterEvent(id=self.id, at=self.at, node=self.node, code=code, subject=self.subject, text=text)
 
 
 def select_notices(events: Iterable[ClusterEvent], incidents: NotificationTable) -> list[SentNotice]:
-    """Return the notices to publish: for each reported incident, the latest event that announced its current state."""
+    """Return the notices to publish: the latest about each group's outages, and each incident's current state."""
     latest: dict[str, SentNotice] = {}
     for event in events:
         incident = incidents.get(event.subject)
-        if incident and incident.notified_by and event.code == (RESOLUTION_SENT if incident.resolved else ALERT_SENT):
+        resolved = event.code == RESOLUTION_SENT
+        is_current = incident is not None and bool(incident.notified_by) and incident.resolved == resolved
+        if event.code == OUTAGE_SENT or (is_current and event.code in (ALERT_SENT, RESOLUTION_SENT)):
             cause = str(get_argument(event.coded, "cause") or "")[:MAX_CAUSE_CHARS]
-            latest[event.subject] = SentNotice(event.node, event.id, event.at, event.subject, incident.resolved, cause)
+            latest[event.subject] = SentNotice(
+                event.node, event.id, event.at, event.subject, resolved, cause, get_seconds(event)
+            )
     return sorted(latest.values(), key=lambda notice: notice.at)[-MAX_NOTICES:]
 
 

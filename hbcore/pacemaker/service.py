@@ -18,7 +18,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT, AlertDispatcher
+from hbcore.alerts.dispatcher import AlertDispatcher
+from hbcore.alerts.outage_ledger import ALERT_SENT, OUTAGE_SENT, RESOLUTION_SENT
 from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.base import Role
@@ -92,7 +93,7 @@ class PacemakerService:
         self._alerts.record_event(event)
         if self._server is not None:
             self._server.publish_event(event)
-        if event.code in (ALERT_SENT, RESOLUTION_SENT):
+        if event.code in (ALERT_SENT, RESOLUTION_SENT, OUTAGE_SENT):
             self._relay_due.set()
 
     def _log(self, code: str, severity: str = "info", kind: str = "other", about: str = "", **args: str) -> None:
@@ -286,7 +287,8 @@ class PacemakerService:
         while True:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._relay_due.wait(), RELAY_INTERVAL_S)
-            is_due = self._relay_due.is_set() or any(not item.resolved for item in self._alerts.incidents.values())
+            is_open = any(not item.resolved for item in self._alerts.incidents.values())
+            is_due = self._relay_due.is_set() or is_open or self._alerts.has_unreported_outages
             self._relay_due.clear()
             if (
                 self._targets

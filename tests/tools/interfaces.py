@@ -18,7 +18,7 @@ from typing import Any, get_args
 import click
 
 from hbcore.admin.metrics import prometheus
-from hbcore.alerts.compose import AlertKind
+from hbcore.alerts.compose import AlertFields, AlertKind
 from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.command_support import STABLE_COMMANDS
 from hbcore.cli import hbctl, output, tree
@@ -123,6 +123,7 @@ def list_monitoring() -> Iterator[Names]:
             values = [f"{label}={sample.labels[label]}" for label in ENUMERATED_LABELS if label in sample.labels]
             yield f"metric {metric.name}", [metric.kind, f"{{{','.join(sorted(sample.labels))}}}", *values]
     yield "webhook type", get_args(AlertKind)
+    yield "webhook fields", AlertFields.__struct_fields__
 
 
 def collect_names() -> dict[str, set[str]]:

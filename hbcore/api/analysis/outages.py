@@ -294,7 +294,8 @@ def is_movable(group: GroupStatus) -> bool:
     return group.kind in ("", "group", "resource")
 
 
-def _get_seconds(event: ClusterEvent) -> float:
+def get_seconds(event: ClusterEvent) -> float:
+    """Return the event's argument `seconds`, or 0 if it has no valid one."""
     text = get_argument(event.coded, "seconds") or ""
     return float(text) if _SECONDS.fullmatch(text) else 0.0
 
@@ -325,7 +326,7 @@ def _convert_operation(event: ClusterEvent, group: str) -> Iterator[OutageStep]:
     last_resource = str(get_argument(event.coded, "last") or "")
     step = OutageStep(event.at, "failed", event.node, group, event.subject, last_resource=last_resource)
     task = get_argument(event.coded, "task") or ""
-    ended_at = event.at + _get_seconds(event)
+    ended_at = event.at + get_seconds(event)
     if event.code == "pcmk-failed":
         yield replace(step, kind=_FAILED_OPERATIONS.get(task, "failed"), text=event.text)
     elif task == "stop":
@@ -381,7 +382,7 @@ class _Replay:
             if code in _NODE_EVENTS:
                 step = OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
                 step = replace(step, is_confirmation=code == "asked-fence")
-                yield replace(step, silence_s=_get_seconds(event)) if step.kind == "lost" else step
+                yield replace(step, silence_s=get_seconds(event)) if step.kind == "lost" else step
             elif code == "resource-failed" and event.severity == "warning":
                 continue  # `on_fail: ignore`: no recovery follows
             elif code in _GROUP_EVENTS:

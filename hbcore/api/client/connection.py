@@ -64,7 +64,14 @@ from hbcore.api.schema.events import (
     RecoveryEventParams,
 )
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
-from hbcore.api.schema.protocol import API_VERSION, HelloParams, PingReply, RpcRequest, RpcResponse, ServerHello
+from hbcore.api.schema.protocol import (
+    API_VERSION,
+    HelloParams,
+    PingReply,
+    RpcRequest,
+    RpcResponse,
+    ServerHello,
+)
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
@@ -109,6 +116,12 @@ class EventUpdate(msgspec.Struct, frozen=True):
 
 
 Notification = StatusUpdate | EventUpdate
+
+
+class _PaddedPing(ApiStruct, frozen=True, kw_only=True):
+    """The parameters of a "ping" that tests the path with large packets. Every server ignores an unknown field."""
+
+    padding: str
 
 
 class ApiClient:
@@ -295,10 +308,10 @@ class ApiClient:
         """Return the server's Unix time, or None if it does not tell."""
         return (await self._call("ping", EmptyPayload(), PingReply)).now
 
-    async def ping(self, timeout_s: float = 3.0) -> float:
-        """Return the round-trip time of an empty request, in seconds."""
+    async def ping(self, timeout_s: float = 3.0, padding_bytes: int = 0) -> float:
+        """Return the round-trip time of a request that does nothing, in seconds."""
         start = time.monotonic()
-        await self._call("ping", EmptyPayload(), EmptyPayload, timeout_s)
+        await self._call("ping", _PaddedPing(padding="x" * padding_bytes), EmptyPayload, timeout_s)
         return time.monotonic() - start
 
     async def subscribe(self) -> AsyncIterator[Notification]:

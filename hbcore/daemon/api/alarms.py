@@ -263,6 +263,8 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         alarm("alarm-one-way", peer.name, peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
         alarm("alarm-unmanaged", peer.name, node=peer.name)
+    elif contact is PeerState.TWO_WAY and (fault := inputs.tunnel_faults.get(peer.name)):
+        alarm("alarm-tunnel", peer.name, node=state.node_name, peer=peer.name, reason=fault)
     for name in (silent_links := find_silent_links(peer, unrelated, now_ns)):
         remaining = format_remaining_links(peer, unrelated, silent_links)
         reason = coded(causes[name][0], **causes[name][1]) if name in causes else ""

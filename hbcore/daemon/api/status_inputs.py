@@ -82,6 +82,7 @@ class StatusInputs(Struct):
     uptimes: Uptimes = field(default_factory=Uptimes)
     last_served: Mapping[str, float] = field(default_factory=dict)  # LastServedMonitor.list_times
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
+    tunnel_faults: Mapping[str, str] = field(default_factory=dict)  # TunnelMonitor.faults
     addresses: Mapping[str, list[str]] = field(default_factory=dict)  # PeerClients.addresses
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
     split_brains: Mapping[str, ClusterEvent] = field(default_factory=dict)  # SplitBrainMonitor.unacknowledged

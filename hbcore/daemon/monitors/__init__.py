@@ -6,6 +6,7 @@ the engine, `writable_mounts` fails the monitor of a file system that rejects wr
 DRBD for its driver. The others mainly feed the status and the event log:
 
 - `link_state` detects silent links and late heartbeats, and `link_diagnosis` finds out why a link is silent.
+- `tunnel` detects that the network blocks the management tunnel to a peer.
 - `network_mounts` detects hung network shares, so that they are not mistaken for failed resources.
 - `disk_space` detects that a group's file system is full.
 - `split_brain` remembers that an exclusive group has run on two nodes.

@@ -7,6 +7,16 @@ MESSAGES: dict[str, str] = {
     "alert-resolved": "[RESOLVED] {cause} (lasted {duration})",
     "alert-recurring": "[RECURRING] {cause}",
     "alert-more": "{cause} (and {count} more)",
+    "alert-outage": "{group} failed on {node}, and was down for {duration}",
+    "alert-outage-node-lost": "{group} was down for {duration} after the loss of {node}",
+    "alert-outages": Plural(
+        "{group} was down {count} time, for {duration} in total",
+        "{group} was down {count} times, for {duration} in total",
+    ),
+    "alert-outage-line": "{group} was down from {at} for {duration}: {reason}.",
+    "alert-more-outages": Plural(
+        "{count} earlier outage: see `hbctl report`.", "{count} earlier outages: see `hbctl report`."
+    ),
     "alert-since": "Since {at}.",
     "alert-between": "From {since} to {until}.",
     "alert-group-running": "{group} is running on {node}.",
@@ -29,6 +39,7 @@ MESSAGES: dict[str, str] = {
     ),
     # Events
     "alert-sent": "alert sent: {cause}",
+    "alert-outage-sent": "alert sent: {cause}",
     "alert-resolved-sent": "alert sent: [RESOLVED] {cause}",
     "alert-failed": "alert delivery via {target} failed: {reason}. The alert is queued for retry",
     "alert-sender-failed": "alerts cannot be sent ({reason}). They are queued for retry",

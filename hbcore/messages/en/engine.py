@@ -499,6 +499,8 @@ MESSAGES: dict[str, str] = {
     "free-space-without-service": "Free space on the node that runs {group}. If it cannot start, first run `hbctl "
     "resource disable {resource} --group {group}` and `hbctl group cleanup {group}`, and enable the resource afterward",
     "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs",
+    "alarm-tunnel": "{node} receives heartbeats from {peer}, but its TCP connections to that node fail ({reason})",
+    "tunnel-stalls": "large packets get no answer",
     "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "
     "over groups",
     "alarm-ping-flapping": "ping node {ping_target} responds only intermittently, so {node} may be unable to take "

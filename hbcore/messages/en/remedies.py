@@ -127,6 +127,8 @@ MESSAGES: dict[str, str] = {
     "remedy-vip-conflict-director": "If MAC {mac} is a real server, run `hbctl lb setup-real-server {address}` on it. "
     "Otherwise change its address",
     "remedy-why-vip-foreign": "Find the host with MAC {mac}, and remove {ip} from it",
+    "remedy-alarm-tunnel": "Allow TCP on the heartbeat port between {node} and {peer}, and check that no switch has a "
+    "smaller MTU than they have",
     "remedy-alarm-share": "Check the server of {share} and the network",
     "remedy-alarm-data-disk-slow": "Check the storage and its paths, and run `dmesg` on {node}",
     "remedy-alarm-data-disk-read-only": "Run `dmesg` on {node}, repair the disk and restart {group}. If it is meant "

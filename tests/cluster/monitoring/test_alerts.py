@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.alerts.notifications import NODE_STAGGER_S
 from hbcore.lab.lab import TEMPLATE_DIR
 from hbcore.messages.coded_text import coded
 from tests.support.cluster.harness import VIP, Cluster
@@ -105,7 +106,31 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
     assert all(start.startswith(LOST) and end.startswith("[RESOLVED]") for start, end in titles(inbox, LOST))
     hooks = [alert for alert in read_alerts(inbox) if alert["by"] == "hook" and LOST in alert["title"]]
     assert [alert["type"] for alert in hooks] == ["failure", "success"]
+    assert (hooks[1]["group"], hooks[1]["node"], hooks[1]["cause"]) == (VIP, HOST["node1"], "node-lost")
+    assert float(hooks[1]["downtime"]) > 0 and titles(inbox, "after the loss of") == [[], []]
     assert "wordofsecrecy" not in pair.logs()
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+def test_each_crash_alerts_once_although_the_service_is_restarted_at_once(told: tuple[Cluster, Path]) -> None:
+    pair, inbox = told
+    until(lambda: pair.hbctl("node1", "health").code == 0, 60)
+
+    def wait_for_alerts(count: int) -> None:
+        until(lambda: min(map(len, titles(inbox, "was down"))) >= count, DELIVERY_TIMEOUT_S)
+
+    for count in (1, 2):
+        assert pair.run("node1", "sh", "-c", "kill -9 $(cat /run/httpd/pid)").code == 0
+        wait_for_alerts(count)
+    time.sleep(NODE_STAGGER_S + 5)  # past node2's turn
+    outages = json.loads(pair.hbctl("node1", "report", "--json").out)["outages"]
+    hooks = [alert for alert in read_alerts(inbox) if alert["by"] == "hook"]
+    print(hooks)
+    expected = pair.status("node1")["cluster"], VIP, HOST["node1"], "failure"
+    assert [(hook["cluster"], hook["group"], hook["node"], hook["cause"]) for hook in hooks] == [expected] * 2
+    downtimes = [outage["until"] - outage["since"] for outage in outages]
+    assert [float(hook["downtime"]) for hook in hooks] == pytest.approx(downtimes, abs=0.01)
 
 
 @pytest.mark.slow

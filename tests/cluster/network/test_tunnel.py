@@ -15,7 +15,7 @@ from hbcore.api.client.public import connect, resolve_node_target
 from hbcore.api.errors import ControlError
 from hbcore.tunnel.proxy import MAX_CONNECTIONS_PER_NODE
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, until
+from tests.support.cluster.queries import HOST, alarms, until
 
 pytestmark = pytest.mark.system
 
@@ -92,6 +92,30 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         hidden_key.rename(key_path)
         c.kill("node2", "pulse", "HUP")
         until(lambda: _try_peer_command(c) == ("admin", "done"))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+@pytest.mark.needs("nft")
+@pytest.mark.parametrize(
+    ("rule", "reason"),
+    [
+        ("tcp dport 694 drop", "no answer"),
+        ("tcp dport 694 tcp flags syn / syn,ack drop", "no answer"),  # the established session goes on
+        ("tcp dport 694 meta length > 1400 drop", "large packets"),  # as a switch with a smaller MTU
+    ],
+)
+def test_blocked_tunnel_is_a_warning_on_every_node_until_it_works_again(rule: str, reason: str) -> None:
+    with Cluster() as c:
+        c.start()
+        c.wait_served(by="node1")
+        until(lambda: "daemon-started" in _codes(c, "node1", "node2"))
+        chain = f"chain input {{ type filter hook input priority 0; {rule}; }}"
+        assert c.run("node2", "nft", f"table inet fault {{ {chain}; }}").code == 0
+        assert reason in until(lambda: alarms(c, "node1").get("alarm-tunnel"), 150, 3.0)
+        until(lambda: all(c.hbctl(node, "health").code == 1 for node in ("node1", "node2")), 30, 2.0)
+        assert c.run("node2", "nft", "delete table inet fault").code == 0
+        until(lambda: c.hbctl("node1", "health").code == 0, 60, 3.0)
 
 
 def test_ten_dashboards_on_one_node_permit_a_change_and_too_many_are_told_so() -> None:

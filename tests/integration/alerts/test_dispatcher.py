@@ -650,4 +650,4 @@ def test_late_resolution_is_logged_with_its_cause(tmp_path: Path) -> None:
     )
     message = compose_alert(Notification("forgotten", 1.0, CAUSE, until=2.0, resolved=True), status(BOTH_UP))
     alert_dispatcher._record_delivery(message, DeliveryRequest((), (message,)), ["x:1"], complete=True)
-    assert [event.args for event in events] == [(("cause", CAUSE.text),)]
+    assert [dict(event.args)["cause"] for event in events] == [CAUSE.text]

@@ -83,7 +83,8 @@ async def test_path_and_query_arrive_unchanged(target: str) -> None:
         "attachments": [],
         "type": "failure",
     }
-    assert json.loads(receiver.bodies[0]) == expected
+    fields = dict.fromkeys(("cluster", "group", "node", "cause", "downtime"))
+    assert json.loads(receiver.bodies[0]) == {**expected, **fields, "alerts": [fields]}
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
     python alert_receiver.py FILE MAIL_PORT HOOK_PORT STOP_FILE
 
 Each alert is appended to FILE as a JSON line with the keys "by" ("mail" or "hook"), "at" (CLOCK_MONOTONIC seconds, as
-in the lab), "title", "text" and "type" (of a webhook's alert). The process exits when STOP_FILE exists.
+in the lab), "title", "text", and a webhook's "type" and further fields. The process exits when STOP_FILE exists.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ class AlertReceiver:
         bound_mail_port, bound_hook_port = (server.sockets[0].getsockname()[1] for server in servers)
         return bound_mail_port, bound_hook_port
 
-    def _record(self, channel: str, title: str, text: str, kind: str = "") -> None:
+    def _record(self, channel: str, title: str, text: str, kind: str = "", **fields: object) -> None:
         with self._file.open("a") as file:
             alert = {"by": channel, "at": time.monotonic(), "title": title, "text": text, "type": kind}
-            file.write(json.dumps(alert) + "\n")
+            file.write(json.dumps(alert | fields) + "\n")
 
     async def _handle_smtp(self, reader: StreamReader, writer: StreamWriter) -> None:
         writer.write(b"220 letterbox\r\n")
@@ -47,7 +47,8 @@ class AlertReceiver:
             writer.write(f"{SMTP_REPLIES.get(verb, '250 ok')}\r\n".encode())
             if verb == "DATA":
                 text = await reader.readuntil(b"\r\n.\r\n")
-                message = email.message_from_bytes(text.removesuffix(b".\r\n"), policy=default)
+                text = text.removesuffix(b".\r\n").replace(b"\r\n..", b"\r\n.")  # RFC 5321, section 4.5.2
+                message = email.message_from_bytes(text, policy=default)
                 assert isinstance(message, EmailMessage)
                 body = message.get_body(("plain", "html"))
                 self._record("mail", str(message["Subject"]), str(body.get_content()) if body else "")
@@ -60,7 +61,8 @@ class AlertReceiver:
         headers = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
         length = next(int(line.split(":")[1]) for line in headers.splitlines() if line.startswith("content-length"))
         payload = json.loads(await reader.readexactly(length))
-        self._record("hook", payload["title"], payload["message"], payload["type"])
+        fields = {name: payload.get(name) for name in ("cluster", "group", "node", "cause", "downtime")}
+        self._record("hook", payload["title"], payload["message"], payload["type"], **fields)
         writer.write(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
         writer.close()
 
