@@ -61,7 +61,7 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Inc
     first_error: ControlError | None = None
     for target in targets:
         try:
-            return await query_node(partial(fetch, target), target or None, tool=TOOL_NAME)
+            return await query_node(partial(fetch, target), target or None, tool=TOOL_NAME, may_log_in=True)
         except ControlError as error:
             first_error = first_error or error
             print(format_message("tui-unreachable", target=target or _("local"), reason=error), file=sys.stderr)

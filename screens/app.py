@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
+import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
@@ -18,7 +19,7 @@ from textual.notifications import SeverityLevel
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError, UnknownHostKey, describe_restriction
+from hbcore.api.client.public import SHARED_CONNECTIONS, ControlError, UnknownHostKey, describe_restriction
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Role
@@ -170,6 +171,7 @@ class HbApp(BaseApp):
                 # process then hangs on exit, or leaves the terminal in raw mode.
                 loop.add_signal_handler(signal.SIGCONT, self._reset_terminal)
                 loop.add_signal_handler(signal.SIGTSTP, self.action_suspend)
+                SHARED_CONNECTIONS.lend_terminal = self._lend_terminal
         self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell overwrote the screen
         if self.demo is not None:
             self.launch_demo(self.demo)
@@ -227,6 +229,13 @@ class HbApp(BaseApp):
                 job_control.stop_until_foreground()
         else:
             self.notify(format_message("tui-no-shell"))
+
+    def _lend_terminal(self, use: Callable[[], bool]) -> bool:
+        """Leave the screen while ssh asks for a password. The setup calls this from its worker thread."""
+        if threading.current_thread() is not threading.main_thread():
+            return self.call_from_thread(self._lend_terminal, use)
+        with job_control.leave_keys_to_child(), self.suspend():
+            return use()
 
     def _reset_terminal(self) -> None:
         """Set up the terminal again after a stop by another process, during which a shell may have used it."""

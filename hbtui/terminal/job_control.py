@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+from collections.abc import Iterator
 
 RESTART_WITH_SUDO = 125  # the app's exit status that makes the hbtui command run itself again through sudo
 
@@ -44,3 +45,18 @@ def stop_until_foreground() -> None:
                 os.killpg(os.getpgrp(), signal.SIGSTOP)
     finally:
         signal.signal(signal.SIGCONT, handler)
+
+
+@contextlib.contextmanager
+def leave_keys_to_child() -> Iterator[None]:
+    """Make Ctrl+C end only a child process that uses the terminal, and disable Ctrl+Z.
+
+    A child inherits an ignored signal, but not a handler. If Ctrl+Z stopped it, this process would wait for it forever.
+    """
+    on_interrupt = signal.signal(signal.SIGINT, lambda *_: None)
+    on_stop = signal.signal(signal.SIGTSTP, signal.SIG_IGN)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, on_interrupt)
+        signal.signal(signal.SIGTSTP, on_stop)

@@ -25,6 +25,7 @@ from hbcore.api.client.transport import (
     RETRY_INTERVAL_S,
     ApiTransport,
     HostKeyPrompt,
+    PromptingTransport,
     UnixSocketTransport,
     should_reconnect,
 )
@@ -486,6 +487,7 @@ async def connect(
     tool: str = "",
     role: Role | None = None,
     host_key_prompt: HostKeyPrompt | None = None,
+    may_log_in: bool | None = None,
     direct: bool = False,
 ) -> AsyncIterator[ApiClient]:
     """Connect to a node, yield the client, and close it on exit.
@@ -495,6 +497,8 @@ async def connect(
         tool: The name of this program, which the node records with its commands.
         role: A lower role to use than the one that the server grants.
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
+        may_log_in: Whether ssh may ask for a password or passphrase, if there is a terminal. By default, it may if
+            there is a `host_key_prompt`, because a user is then waiting for this connection.
         direct: Unless the target is a socket, talk to hbctl there instead of the daemon. It serves only administrative
             requests, with the privileges of the user who logged in.
 
@@ -507,6 +511,8 @@ async def connect(
     timeout_s = CONFIG_TIMEOUT_S if direct else None
     if resolved.is_local and resolved.sudo:
         timeout_s = SUDO_TIMEOUT_S
+    if may_log_in is None:
+        may_log_in = host_key_prompt is not None
     started_at = time.monotonic()
     while True:
         transport = _create_transport(resolved, role, host_key_prompt, direct=direct)
@@ -514,6 +520,9 @@ async def connect(
         try:
             await client.start(HelloParams(tool=tool, role=role, ssh=ssh), timeout_s)
         except ControlError as error:
+            if may_log_in and isinstance(transport, PromptingTransport) and transport.log_in():
+                may_log_in = False
+                continue
             if not (isinstance(transport, UnixSocketTransport) and should_reconnect(transport.path, error, started_at)):
                 raise
         else:
@@ -532,6 +541,7 @@ async def query_node(
     tool: str = "",
     role: Role | None = None,
     host_key_prompt: HostKeyPrompt | None = None,
+    may_log_in: bool | None = None,
 ) -> T:
     """Connect to a node, and return the result of `request`, which must have no side effects.
 
@@ -543,7 +553,9 @@ async def query_node(
     """
 
     async def attempt() -> T:
-        async with connect(target, tool=tool, role=role, host_key_prompt=host_key_prompt) as client:
+        async with connect(
+            target, tool=tool, role=role, host_key_prompt=host_key_prompt, may_log_in=may_log_in
+        ) as client:
             return await request(client)
 
     try:

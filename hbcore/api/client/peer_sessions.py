@@ -138,6 +138,7 @@ class PeerSession(ClientSession):
         super().__init__(
             list_routes()[0], tool=tool, role=role, host_key_prompt=host_key_prompt, backoff_s=RETRY_DELAYS_S
         )
+        self._may_log_in = False  # the user has not asked for this connection
         self.subscribes = False
         self.poll_interval_s = POLL_INTERVAL_S
         self._node = node
@@ -166,7 +167,13 @@ class PeerSession(ClientSession):
             async with contextlib.AsyncExitStack() as stack:
                 try:
                     client = await stack.enter_async_context(
-                        connect(route, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt)
+                        connect(
+                            route,
+                            tool=self._tool,
+                            role=self._role,
+                            host_key_prompt=self._host_key_prompt,
+                            may_log_in=self._may_log_in,
+                        )
                     )
                     self._verify(client, route)
                 except ControlError as error:

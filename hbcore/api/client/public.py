@@ -70,6 +70,7 @@ from hbcore.api.client.peer_sessions import (
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
+from hbcore.api.client.ssh_login import SHARED_CONNECTIONS
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
@@ -91,6 +92,7 @@ __all__ = [
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
     "SEVERITIES",
+    "SHARED_CONNECTIONS",
     "SUDO_PREFIX",
     "VERB_COMMANDS",
     "ApiClient",

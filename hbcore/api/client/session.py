@@ -111,6 +111,7 @@ class ClientSession:
         self._tool = tool
         self._role = role
         self._host_key_prompt = host_key_prompt
+        self._may_log_in = host_key_prompt is not None
         self._backlog = backlog
         self._backoff_s = backoff_s or (BACKOFF_LOCAL_S if self.target.is_local else BACKOFF_S)
         self._updates: deque[SessionUpdate] = deque()
@@ -153,7 +154,13 @@ class ClientSession:
         self._ready.set()
 
     def _connect(self) -> contextlib.AbstractAsyncContextManager[ApiClient]:
-        return connect(self.target, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt)
+        return connect(
+            self.target,
+            tool=self._tool,
+            role=self._role,
+            host_key_prompt=self._host_key_prompt,
+            may_log_in=self._may_log_in,
+        )
 
     async def _run(self) -> None:
         attempt = 0
@@ -165,6 +172,7 @@ class ClientSession:
                     self.client = client
                     self._enqueue(Connected(client.hello))
                     attempt = 0
+                    self._may_log_in = False
                     await self._forward_notifications(client)
             except ControlError as error:
                 delay: float | None = delays[min(attempt, len(delays) - 1)]
@@ -172,6 +180,10 @@ class ClientSession:
                     delay *= random.uniform(0.9, 1.1)  # jitter, so that clients do not all reconnect at once
                 if error.code in MANUAL_RETRY_CODES:
                     delay = None
+                # A prompt takes the keyboard, so it may follow only the user's own request, never an automatic retry.
+                # Another session's prompt blocks the event loop, however, and so makes this attempt time out.
+                if error.code != "no-response":
+                    self._may_log_in = delay is None and self._host_key_prompt is not None
                 attempt += 1
                 self._enqueue(Disconnected(error.code, error.coded, delay, attempt))
             finally:

@@ -1,8 +1,8 @@
 """Reach a remote node's API by running `hbctl stdio` there over SSH, using paramiko or the ssh program.
 
-That command, the bridge, connects its standard streams to the control socket. No password or private key is
-transmitted. sshd authenticates the user, and the control socket determines the role. On this host, sudo takes the
-place of SSH for --sudo.
+That command, the bridge, connects its standard streams to the control socket. sshd authenticates the user, and the
+control socket determines the role. Only the ssh program ever handles a password (`ssh_login`). On this host, sudo takes
+the place of SSH for --sudo.
 
 Environment variables:
 
@@ -20,7 +20,8 @@ import sys
 from collections.abc import Sequence
 
 from hbcore import python_argv
-from hbcore.api.client.ssh_program import OpenSshTransport, ProcessTransport
+from hbcore.api.client.ssh_login import SHARED_CONNECTIONS
+from hbcore.api.client.ssh_program import OpenSshTransport, ProcessTransport, SharedSshTransport
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import ApiTransport, HostKeyPrompt
 from hbcore.api.errors import ControlError
@@ -40,6 +41,8 @@ def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt
     Raises:
         ControlError: With the code "no-ssh", if HBCORE_SSH requires paramiko and it is not installed.
     """
+    if control_socket := SHARED_CONNECTIONS.find_socket(target):
+        return SharedSshTransport(target, command, control_socket)
     preference = os.environ.get("HBCORE_SSH", "")
     if preference != "ssh" and importlib.util.find_spec("paramiko") is not None:
         from hbcore.api.client.ssh_handover import HandoverTransport

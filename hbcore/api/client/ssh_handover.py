@@ -13,14 +13,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
+import os
 import tempfile
 from pathlib import Path
 
 from hbcore.api.client.known_hosts import find_known_host, hbtui_known_hosts_path
 from hbcore.api.client.ssh_config import SshSettings, load_ssh_settings
 from hbcore.api.client.ssh_paramiko import ParamikoTransport
-from hbcore.api.client.ssh_program import OpenSshTransport
+from hbcore.api.client.ssh_program import KEY_CHANGED, KEY_REFUSED, LOGIN_REFUSED, OpenSshTransport
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
@@ -29,10 +29,6 @@ from hbcore.messages.coded_text import coded
 
 _LOGIN_CODES = ("ssh-required", "ssh-auth", "ssh-failed")
 _ROUTE_CODES = ("unknown-host", "unreachable")
-# ssh exits with 255 after any failure, so only its messages tell these apart (sshconnect.c, sshconnect2.c, auth.c).
-_LOGIN_REFUSED = re.compile(r"Permission denied \(.*\)|Too many authentication failures")
-_KEY_CHANGED = "REMOTE HOST IDENTIFICATION HAS CHANGED"
-_KEY_REFUSED = "Host key verification failed"
 
 
 class HandoverTransport:
@@ -64,10 +60,18 @@ class HandoverTransport:
         if self._is_closed or (code in _ROUTE_CODES and not settings.has_other_route):
             raise self._built_in_error
         options = await asyncio.to_thread(self._build_host_key_options, settings)
-        # BatchMode does not reach the ssh of a jump host. After a failed login, that one is likely to ask for a
-        # password, on top of the TUI and in competition for its keys.
-        self._program = OpenSshTransport(self._target, self._command, options, has_terminal=code == "ssh-required")
+        # `-o BatchMode` does not reach the ssh of a jump host. After a failed login, that one is likely to ask for a
+        # password, on top of the TUI and in competition for its keys. Without a terminal, it sends three empty ones
+        # instead, which can lock the account. ProxyJump does pass on -F, so a file can set BatchMode for it.
+        has_terminal = code == "ssh-required"
+        batch_options = ["-F", str(self._write_batch_config())] if settings.jump_hosts and not has_terminal else []
+        self._program = OpenSshTransport(
+            self._target, self._command, options, batch_options=batch_options, has_terminal=has_terminal
+        )
         return await self._program.open()
+
+    def log_in(self) -> bool:
+        return self._program is not None and self._program.log_in()
 
     def write(self, data: bytes) -> None:
         self._current.write(data)
@@ -82,10 +86,10 @@ class HandoverTransport:
         if self._program is None or error is None or error.code != "ssh-failed":
             return error
         stderr = self._program.stderr
-        if _KEY_REFUSED in stderr:
-            code = "host-key-changed" if _KEY_CHANGED in stderr else "host-key-unknown"
+        if KEY_REFUSED in stderr:
+            code = "host-key-changed" if KEY_CHANGED in stderr else "host-key-unknown"
             return ControlError(code, coded(f"ssh-{code}", host=self._target))
-        if refusal := _LOGIN_REFUSED.search(stderr):
+        if refusal := LOGIN_REFUSED.search(stderr):
             if self._built_in_error is not None and self._built_in_error.code == "ssh-auth":
                 return self._built_in_error  # it names the keys
             return ControlError(
@@ -106,7 +110,7 @@ class HandoverTransport:
         known = find_known_host(self._target, settings)
         paths = [key.path for key in known.keys if key.path == hbtui_known_hosts_path()][:1]
         if self._built_in.unsaved_host_keys:
-            paths.append(self._write_unsaved_keys())
+            paths.append(self._write_file("known_hosts", "".join(self._built_in.unsaved_host_keys)))
         options = []
         if paths:
             quoted = " ".join(f'"{path}"' for path in (*settings.global_known_hosts, *paths))
@@ -117,8 +121,14 @@ class HandoverTransport:
             options += ["-o", "StrictHostKeyChecking=accept-new"]
         return options
 
-    def _write_unsaved_keys(self) -> Path:
-        """Return a known_hosts file with the keys that the user trusts for this connection only. `close` deletes it."""
-        path = Path(self._files.enter_context(tempfile.TemporaryDirectory(prefix="hbtui-ssh-")), "known_hosts")
-        path.write_text("".join(self._built_in.unsaved_host_keys))
+    def _write_batch_config(self) -> Path:
+        """Return an ssh_config that sets BatchMode, and otherwise equals the one in use."""
+        config = os.environ.get("HBCORE_SSH_CONFIG")
+        paths = [os.path.abspath(config)] if config else ["~/.ssh/config", "/etc/ssh/ssh_config"]
+        return self._write_file("config", "BatchMode yes\n" + "".join(f'Include "{path}"\n' for path in paths))
+
+    def _write_file(self, name: str, text: str) -> Path:
+        """Return a private file that lasts as long as this connection."""
+        path = Path(self._files.enter_context(tempfile.TemporaryDirectory(prefix="hbtui-ssh-")), name)
+        path.write_text(text)
         return path

@@ -5,14 +5,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 from collections import deque
 from collections.abc import Sequence
+from pathlib import Path
 
+from hbcore.api.client.ssh_login import SHARED_CONNECTIONS, escape_tokens
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import MAX_REPLY_BYTES, SSH_CONNECT_TIMEOUT_S, SSH_KEEPALIVE_S, translate_ssh_exit
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
 
+# ssh exits with 255 after any failure, so only its messages tell these apart (sshconnect.c, sshconnect2.c, auth.c).
+LOGIN_REFUSED = re.compile(r"Permission denied \(.*\)|Too many authentication failures")
+KEY_CHANGED = "REMOTE HOST IDENTIFICATION HAS CHANGED"
+KEY_REFUSED = "Host key verification failed"
 _STDERR_TAIL_BYTES = 2000
 # These settings are meant for the user's own logins. A command would conflict with ours or write into its stream, and
 # the port of a forwarding may be taken by such a login. scp(1) overrides them too.
@@ -110,24 +117,45 @@ class ProcessTransport:
 class OpenSshTransport(ProcessTransport):
     """A transport that runs the ssh program.
 
-    It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
+    It supports all of ssh_config, including ControlMaster and hardware keys. Only `log_in` prompts, and it does not
+    use `batch_options`.
     """
 
     def __init__(
-        self, target: ConnectionTarget, command: str, options: Sequence[str] = (), *, has_terminal: bool = True
+        self,
+        target: ConnectionTarget,
+        command: str,
+        options: Sequence[str] = (),
+        *,
+        batch_options: Sequence[str] = (),
+        has_terminal: bool = True,
     ) -> None:
-        config = os.environ.get("HBCORE_SSH_CONFIG")
-        argv = [
-            "ssh",
-            "-T",
-            *(["-F", config] if config else []),
-            "-o",
-            "BatchMode=yes",
-            *_NO_SESSION_SETTINGS,
-            *options,
-        ]
-        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
-        argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
-        if target.address:  # a shared connection to `target.host` would lead to another node
-            argv += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
-        super().__init__(target, [*argv, "--", target.host, command], "no-ssh", has_terminal=has_terminal)
+        self._ssh_argv = _build_ssh_argv(target, options)
+        argv = [*self._ssh_argv, "-o", "BatchMode=yes", *batch_options, "--", target.host, command]
+        super().__init__(target, argv, "no-ssh", has_terminal=has_terminal)
+
+    def log_in(self) -> bool:
+        # A password must never be offered to a host whose key was refused.
+        is_refused = self._exit_status == 255 and LOGIN_REFUSED.search(self.stderr) and KEY_REFUSED not in self.stderr
+        return bool(is_refused) and SHARED_CONNECTIONS.log_in(self._target, self._ssh_argv)
+
+
+class SharedSshTransport(ProcessTransport):
+    """A transport through the shared connection behind `control_socket`, which `OpenSshTransport.log_in` has opened."""
+
+    def __init__(self, target: ConnectionTarget, command: str, control_socket: Path) -> None:
+        # If the shared connection has just ended, ssh would connect by itself, without our rules for host keys.
+        options = ["-o", "ControlMaster=no", "-o", "ProxyCommand=false"]
+        argv = [*_build_ssh_argv(target, options), "-S", escape_tokens(control_socket), "--", target.host, command]
+        super().__init__(target, argv, "no-ssh", has_terminal=False)
+
+
+def _build_ssh_argv(target: ConnectionTarget, options: Sequence[str]) -> list[str]:
+    """Return ssh's command line up to the host. A later -S overrides its ControlPath."""
+    config = os.environ.get("HBCORE_SSH_CONFIG")
+    argv = ["ssh", "-T", *(["-F", config] if config else []), *_NO_SESSION_SETTINGS, *options]
+    argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
+    argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
+    if target.address:  # the user's own shared connection to `target.host` would lead to another node
+        argv += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
+    return argv

@@ -13,7 +13,7 @@ import socket
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from msgspec import Struct
 
@@ -84,6 +84,17 @@ class ApiTransport(Protocol):
 
     async def wait_closed(self) -> None:
         """Wait up to half a second for the cleanup after `close`."""
+
+
+@runtime_checkable
+class PromptingTransport(Protocol):
+    """A transport that can ask for a password or passphrase after its login has failed."""
+
+    def log_in(self) -> bool:
+        """Prompt on the terminal if that could help, and return True if a new transport will now get through.
+
+        It blocks the event loop, which keeps the caller's other output away from the prompt. Call it before `close`.
+        """
 
 
 class UnixSocketTransport:

@@ -128,9 +128,11 @@ async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient],
         ControlError: The connection or the request failed, or they took longer than `TIMEOUT_S` together.
     """
     target = invocation.target or parse_target(None)
+    prompt = None if target.is_local else get_host_key_prompt()
     try:
-        async with asyncio.timeout(TIMEOUT_S):
-            return await query_node(request, target, tool="hbctl", role="viewer", host_key_prompt=get_host_key_prompt())
+        # The limit is for monitoring systems. A user may need longer to answer a prompt, and each call has its own.
+        async with asyncio.timeout(None if prompt else TIMEOUT_S):
+            return await query_node(request, target, tool="hbctl", role="viewer", host_key_prompt=prompt)
     except TimeoutError:
         raise ControlError("no-response", target=target, seconds=TIMEOUT_S) from None
 

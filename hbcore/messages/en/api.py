@@ -101,6 +101,7 @@ MESSAGES: dict[str, str] = {
     "no-ssh": "Cannot connect to {host}: neither paramiko nor ssh is installed.",
     "ssh-required": "The built-in SSH client cannot apply {setting} for {host}. Install ssh, and unset HBCORE_SSH.",
     "host-key-too-short": "The RSA host key of {name} has fewer than {bits} bits (RequiredRSASize). Replace the key.",
+    "ssh-logging-in": "Logging in to {host} with ssh. Ctrl+C cancels.",
     "ssh-failed": "SSH to {host} failed: {output}.",
     "ssh-host-key-unknown": "ssh does not trust the host key of {host} or of its jump host. Connect once with ssh, and "
     "verify the key.",
