@@ -29,6 +29,8 @@ HOMOGLYPHS = str.maketrans("асеорхуіјѕАВСЕНКМОРТХ", "aceopx
 # The last word of the name of a setting, an option or a field that holds text for people, or that a page must contain.
 FREE_TEXT_NAMES = ("reason", "by", "note", "description", "comment", "subject", "message", "receive", "pattern")
 _PATH = re.compile(r"(?:\w+=)?[/\uff0f]\S*")
+# Blogs turn the - and -- of an option into a dash. In a sentence, a dash has a space on both sides or on neither.
+_OPTION_DASH = re.compile(r"(?<= )[\u2010-\u2015\u2212\uff0d]+[A-Za-z]")
 _QUOTED_OR_SPECIAL = re.compile(r"""("[^"]*"|'[^']*')|[^ -~\t\r\n]""")
 
 
@@ -81,7 +83,9 @@ def find_in_value(value: str) -> PastedCharacter | None:
 
 
 def _may_be_in_sentence(value: str, index: int) -> bool:
-    """False for an invisible character, and for a typographic quote that opens the whole value or a path."""
+    """False for an invisible character, an option's dash, and a typographic quote that opens the value or a path."""
+    if _OPTION_DASH.match(value, index):
+        return False
     opens_value = value[index - 1 : index] in ("", "=") or value[index + 1 : index + 2] == "/"
     return value[index].isprintable() and not (value[index] in TYPOGRAPHIC_QUOTES and opens_value)
 

@@ -18,6 +18,7 @@ from hbcore.checks.base import (
 from hbcore.checks.stream import get_tls_context, read_body
 
 MAX_REQUESTS_PER_CHECK = 4
+_PASSING_STATUSES = ((0, 399),)
 
 
 class HttpChecker:
@@ -41,7 +42,7 @@ class HttpChecker:
         """Request the page. The server is healthy if the status is below 400 (RFC 9110) and the body matches.
 
         The body is matched against `check.receive` only for GET. Redirects are followed only if `check.receive` is set,
-        and always on the same real server.
+        and always on the same real server. With `check.statuses`, the first response must have one of those instead.
         """
         address = f"[{check.ip}]" if ":" in check.ip else check.ip
         if check.kind == "http_proxy":
@@ -58,10 +59,10 @@ class HttpChecker:
             except aiohttp.ClientError as error:
                 return make_result(False, "server-invalid-http", reason=type(error).__name__)
             redirected = 300 <= response.status < 400
-            if not (redirected and check.receive and "Location" in response.headers):
+            if check.statuses or not (redirected and check.receive and "Location" in response.headers):
                 break
             url = url.join(URL(response.headers["Location"]))
-        if response.status >= 400:
+        if not any(low <= response.status <= high for low, high in check.statuses or _PASSING_STATUSES):
             return make_result(
                 False, "server-status", status=response.status, reason=sanitize_reply(response.reason or "")
             )

@@ -129,6 +129,7 @@ def build_check(virtual: VirtualServiceConfig, real: RealServerConfig) -> Health
         virtual.successcount,
         virtual.protocol,
         ca=virtual.verifycert,
+        statuses=virtual.httpstatus,
     )
 
 

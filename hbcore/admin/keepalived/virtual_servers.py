@@ -17,12 +17,15 @@ from msgspec.structs import replace
 from hbcore.admin.check.commands import find_keepalived_reliance
 from hbcore.admin.keepalived.scripts import ScriptReader
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
+from hbcore.config.lvs.ldirectord import parse_http_statuses
 from hbcore.config.lvs.model import ForwardingMethod, format_endpoint
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import SourceLocation
 
 FORWARDING_METHODS = {"DR": ForwardingMethod.GATE, "NAT": ForwardingMethod.MASQ, "TUN": ForwardingMethod.IPIP}
 CHECKERS = ("TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "MISC_CHECK", "PING_CHECK")
 SCHEDULER_FLAGS = ("sh-port", "sh-fallback", "mh-port", "mh-fallback")
+DEFAULT_STATUSES = "200-299"  # keepalived.conf(5), under status_code
 DEFAULT_PERSISTENCE_S = 360
 SCHEDULERS = "rr|wrr|lc|wlc|lblc|lblcr|sh|mh|dh|fo|ovf|sed|nq|twos"  # keepalived.conf(5)
 MAX_PORT = 65535
@@ -287,10 +290,8 @@ def _read_url(block: Directive, virtualhost: str, report: ImportReport) -> Itera
         yield "receive", pattern
     if virtualhost := report.read_word(url, "virtualhost", default=virtualhost):
         yield "virtualhost", virtualhost
-    if not url.take("status_code"):  # keepalived then accepts only 200 to 299, and so no redirect
-        report.note(url.location, "import-status-code")
-    for status in url.take("status_code"):
-        if all(re.fullmatch(r"[1-3]\d\d(-[1-3]\d\d)?", word) for word in status.args):
-            report.note(status.location, "import-status-code")
-        else:
-            report.error(status.location, "import-status-code")
+    statuses = url.take("status_code")
+    for status in statuses:
+        if isinstance(parse_http_statuses(" ".join(status.args)), ParseFailure):
+            report.error(status.location, "lvs-http-status", value=" ".join(status.args) or '""')
+    yield "httpstatus", ",".join(word for status in statuses for word in status.args) or DEFAULT_STATUSES

@@ -115,6 +115,17 @@ def parse_netmask(word: str) -> int | ParseFailure:
         return make_failure("lvs-netmask", value=word)
 
 
+def parse_http_statuses(word: str) -> tuple[tuple[int, int], ...] | ParseFailure:
+    """Parse a list of status codes and ranges, such as "200,301-302", into inclusive ranges."""
+    ranges = []
+    for item in word.replace(",", " ").split() or [""]:
+        match = re.fullmatch(r"([1-5][0-9]{2})(?:-([1-5][0-9]{2}))?", item)
+        if match is None or match[1] > (match[2] or match[1]):
+            return make_failure("lvs-http-status", value=item or word)
+        ranges.append((int(match[1]), int(match[2] or match[1])))
+    return tuple(ranges)
+
+
 def _parse_command(word: str) -> str | ParseFailure:
     try:
         shlex.split(word)
@@ -142,6 +153,7 @@ SERVICE_OPTIONS: dict[str, Callable[[str], object]] = {
     "request": _parse_text,
     "receive": _parse_text,  # validated by the `ExpansionBudget`
     "httpmethod": lambda word: _make_choice_parser("GET", "HEAD")(word.upper()),
+    "httpstatus": parse_http_statuses,
     "virtualhost": _parse_text,
     "login": _parse_text,
     "passwd": _parse_text,

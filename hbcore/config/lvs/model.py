@@ -70,6 +70,7 @@ class VirtualServiceConfig(Struct, frozen=True):
             does not have this option.
         verifycert: "yes" for the system's certificate authorities, the path of a file with others, or "" for no
             verification. ldirectord does not have this option either.
+        httpstatus: The inclusive ranges of the HTTP statuses that pass; if empty, all below 400. Nor does it have this.
     """
 
     line: int
@@ -97,6 +98,7 @@ class VirtualServiceConfig(Struct, frozen=True):
     request: str = ""
     receive: str = ""
     httpmethod: str = "GET"
+    httpstatus: tuple[tuple[int, int], ...] = ()
     virtualhost: str = ""
     login: str = ""
     passwd: str = ""

@@ -16,7 +16,7 @@ from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
 from hbcore.pasted_text import NOT_UTF8, find_pasted, is_free_text
-from hbcore.redact import mask_config_line
+from hbcore.redact import is_secret_name, mask_config_line
 
 MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, which are errors here
 MAX_PROBLEMS = 200  # per file; further problems are only counted
@@ -134,11 +134,15 @@ def iter_lines(
         if re.search(r"\r[^\r]", comment.rstrip(BLANKS)):  # an editor would show the rest as further lines
             report.refuse(number, "line-ends-cr")
         if artifact := paste_artifacts.find_artifact(raw, inline_comments=inline_comments, quoted=quoted):
-            _report_artifact(artifact, number, report, secret=secret)
+            if re.search(r"\r[^\r]", body.rstrip(BLANKS)):  # the corrected line would join several lines
+                report.error(number, "line-ends-cr")
+            else:
+                _report_artifact(artifact, number, report, secret=secret)
             yield ConfigLine(number, "", raw, invalid=True)
             continue
         option = body.partition("=")[0].strip(BLANKS)
-        if quoted and not is_free_text(option) and (pasted := find_pasted(body)) and pasted.code != NOT_UTF8:
+        is_literal = is_free_text(option) or is_secret_name(option)
+        if quoted and not is_literal and (pasted := find_pasted(body)) and pasted.code != NOT_UTF8:
             report.refuse(number, "pasted-value", option=option, **pasted.args)
         yield ConfigLine(number, body.strip(BLANKS), raw, comment if mark else None)
 

@@ -108,7 +108,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
         loader = _RestrictedLoader(text)
         root = loader.get_single_node()
     except _UnsupportedSyntaxError as error:
-        report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax")
+        report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax", limit=MAX_DEPTH)
     except yaml.MarkedYAMLError as error:
         if not yaml_misreads.explain_syntax_error(text, error, report):
             _report_syntax_error(error, report)
@@ -210,7 +210,8 @@ def parse_mapping(
         reserved_keys: Keys that are reserved for a later version.
     """
     if not isinstance(node, yaml.MappingNode):
-        report.error(get_line(node), "yaml-not-mapping", section=context)
+        lacks_space = isinstance(node, yaml.ScalarNode) and re.match(r"[a-z_]+:[^\s:/]", node.value) and not node.style
+        report.error(get_line(node), "yaml-colon-space" if lacks_space else "yaml-not-mapping", section=context)
         return {}
     entries: dict[str, yaml.Node] = {}
     for key_node, value in node.value:

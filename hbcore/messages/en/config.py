@@ -34,8 +34,8 @@ SYNTAX = {
     "invisible-character": "invisible {name} ({number}) in column {column}: change the line to {suggestion}",
     "non-ascii-in-secret": "the character in column {column} is not printable ASCII (not shown, as it may be part of "
     "a key): retype the line",
-    "pasted-value": "{option} contains {number} ({name}), which was probably pasted: retype it in ASCII. Put a "
-    "sentence in another script between straight quotes",
+    "pasted-value": "{option} contains {number} ({name}), which was probably pasted: retype it in ASCII. If it is "
+    "intended, see Pasted text in docs/reference/ha.cf.md",
     "pasted-column": "{number} ({name}) in column {column} was probably pasted: retype it in ASCII",
     "quotes": "quotes are not supported and would become part of the value {value}: use {suggestion}",
 }
@@ -463,7 +463,8 @@ HARESOURCES = {
 YAML = {
     "yaml-syntax": "invalid YAML ({reason}): see docs/reference/hbcore.yaml.md for examples",
     "yaml-character": "character {number} is not allowed in YAML: remove it",
-    "yaml-unsupported-syntax": "anchors, aliases and deep nesting are not supported: specify the value directly",
+    "yaml-unsupported-syntax": "anchors, aliases and more than {limit} levels of nesting are not supported: specify "
+    "the value directly",
     "yaml-tag": "YAML drops the word that starts with ! in {option}: remove it, or quote the value. To negate a "
     "command, write `sh -c '! COMMAND'`",
     "yaml-anchor": "YAML drops the word that starts with & in {option}: remove it, or quote the value",
@@ -472,6 +473,7 @@ YAML = {
     "yaml-no-schema": "the schema version is missing: add `schema: {schema}` as the first line",
     "yaml-schema": "unsupported schema version: use `schema: {schema}`, or upgrade hbtui",
     "yaml-not-mapping": "{section} must be a mapping of `key: value` entries: see docs/reference/hbcore.yaml.md",
+    "yaml-colon-space": "a colon in {section} has no space after it: write `key: value`",
     "yaml-key-not-string": "{section} has a key that is not a plain string",
     "yaml-key-duplicate": "{key} appears twice in {section}: remove one",
     "yaml-key-unsupported": "{key} in {section} is not supported in this version: remove it",
@@ -485,8 +487,10 @@ YAML = {
     "fencing-agent": "{node} needs a valid fence agent (found: {agent}), such as {{agent: fence_ipmilan, ip: "
     "10.0.0.11}}",
     "fencing-secret": "{option} is a secret: put it in a file with mode 600, and set {option}_file: /etc/ha.d/NAME",
-    "run-no-command": "expected a single-line command of at most {limit} characters, as in `run: COMMAND`",
-    "run-quotes": "the command has an unclosed quote or ends with a backslash",
+    "run-no-command": "expected a single-line command of at most {limit} characters, as in `run: COMMAND`. Put "
+    "one that starts with [ in quotes",
+    "run-quotes": "the command has an unclosed quote or ends with a backslash. If it contains ` #`, which starts a "
+    "comment in YAML, put the whole command in quotes",
     "run-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
     "run-no-shell": "the command runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
     "sh -c 'COMMAND'",
@@ -791,6 +795,7 @@ LDIRECTORD = {
     "lvs-port-mismatch": "the real server's port {port} is ignored, and traffic arrives on the service's port "
     "{service}: only `masq` rewrites the port",
     "lvs-quotes": "unterminated quote",
+    "lvs-http-status": "{value} is not an HTTP status or a range of them: use the form 200 or 200-299",
     "lvs-netmask": "{value} is not a valid netmask: use the form 255.255.255.0, or a prefix length such as 64 for IPv6",
     "lvs-needs-command": "no check command is configured: add `checkcommand=PROGRAM`, which must exit with 0 if the "
     "server is healthy",

@@ -204,7 +204,6 @@ PROBLEMS = {
     "import-several-urls": "only the first url is checked",
     "import-checker-quoting": "ldirectord.cf cannot hold a check that contains `#` or a double quote: move it into a "
     "script",
-    "import-status-code": "the load balancer accepts any HTTP status below 400, and no other",
     "import-retry-delay": "{keyword} is omitted: a failed check is repeated after checkinterval, which is delay_loop",
 }
 

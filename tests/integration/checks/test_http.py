@@ -38,6 +38,9 @@ def http_handler(replies: dict[str, str], requests: list[str]) -> ConnectionHand
         ("request=login", True),
         ("request=login\n receive=Welcome", True),
         ("request=login\n receive=Elsewhere", False),
+        ("request=login\n httpstatus=200-299", False),
+        ("request=login\n httpstatus=200\n receive=Welcome", False),
+        ("request=busy\n httpstatus=200,500-503", True),
     ],
 )
 async def test_http_check_evaluates_status_and_body(text: str, healthy: bool) -> None:

@@ -545,7 +545,14 @@ def test_http_checker_and_its_inherited_timers_are_translated(run: Importer) -> 
     assert (service.checkinterval, service.timeout, service.failurecount, service.quiescent) == (4, 2, 4, True)
     assert service.fallback is not None and (service.fallback.endpoint.port, service.fallback.forward) == (81, "masq")
     assert outcome.group.is_director and service.scheduler == "wlc"
-    assert "import-status-code" in outcome.codes, "a redirect now passes, unlike with keepalived's default status codes"
+    assert service.httpstatus == ((200, 299),), "keepalived's default rejects a redirect"
+
+
+def test_status_codes_are_imported_exactly(run: Importer) -> None:
+    checker = "HTTP_GET {\nurl {\npath /\nstatus_code 200 301-302\nstatus_code 401\n}\n}"
+    outcome = run(instance() + virtual_server(checker, checker))
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    assert service.httpstatus == ((200, 200), (301, 302), (401, 401))
 
 
 def test_inhibit_on_failure_is_reported_for_a_persistent_service(run: Importer) -> None:

@@ -232,3 +232,17 @@ def test_placeholder_from_the_error_message_is_not_a_check_type() -> None:
 def test_comment_is_not_called_an_email_option() -> None:
     _, problems = parse(WEB + "\tcomment=the shop\n")
     assert [problem.code for problem in problems] == ["lvs-ignored-comment"]
+
+
+def test_quoted_password_may_have_typographic_characters() -> None:
+    text = f'{WEB}\tlogin=me\n\tpasswd="p“a–ss"\n'
+    assert parse_service(text).passwd == "p“a–ss" and not any(problem.is_refusal for problem in parse(text)[1])
+
+
+@pytest.mark.parametrize("value", ["2xx", "299-200", "600", "200-", ","])
+def test_invalid_http_status_is_an_error(value: str) -> None:
+    assert "lvs-http-status" in [problem.code for problem in parse(f"{WEB}\thttpstatus={value}\n")[1]]
+
+
+def test_carriage_returns_as_line_ends_are_named_as_the_cause() -> None:
+    assert parse(WEB.replace("\n", "\r"))[1][0].code == "line-ends-cr"
