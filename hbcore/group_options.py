@@ -28,7 +28,7 @@ class GroupOption(NamedTuple):
     choices: tuple[str, ...]
     default: str = ""
     has_delay: bool = False
-    needs: Literal["", "checks", "drbd", "exclusive", "filesystem", "guard"] = ""
+    needs: Literal["", "checks", "database", "drbd", "exclusive", "filesystem", "guard"] = ""
     is_advanced: bool = False
 
     @property
@@ -67,5 +67,6 @@ GROUP_OPTIONS = {
         GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem", is_advanced=True),
         GroupOption("guard", ("auto", "required", "off"), needs="guard", is_advanced=True),
         GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse", needs="exclusive", is_advanced=True),
+        GroupOption("local_data", ("refuse", "accept"), default="refuse", needs="database", is_advanced=True),
     )
 }

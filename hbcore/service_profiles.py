@@ -27,6 +27,20 @@ class RecoveryQuery(NamedTuple):
     answer: str
 
 
+class DataQuery(NamedTuple):
+    """How to ask a database's own tool for the data directory, without starting the server.
+
+    Attributes:
+        command: The command line.
+        pattern: A regular expression for a line of its output, whose group is the directory. The last match counts.
+        default: The directory if no line matches, or "" if that is not known.
+    """
+
+    command: str
+    pattern: str
+    default: str = ""
+
+
 class ServiceProfile(NamedTuple):
     """One service, as one family of packages installs it.
 
@@ -37,6 +51,7 @@ class ServiceProfile(NamedTuple):
         unit: A regular expression for the names of its units and init scripts, without ".service".
         is_exclusive: Whether two copies at once would do harm.
         data_dir: The directory below which its package keeps the data, or "".
+        data_query: For a database whose data directory can be looked up.
         check: Its health check, by key in hbcore.yaml. It must pass on every working installation.
         recovery: For a database that can recover while its unit is active.
         kill_after_s: The default of `kill_after`, or 0 for none.
@@ -47,6 +62,7 @@ class ServiceProfile(NamedTuple):
     unit: str
     is_exclusive: bool = True
     data_dir: str = ""
+    data_query: DataQuery | None = None
     check: Mapping[str, str] = {}
     recovery: RecoveryQuery | None = None
     kill_after_s: int = 0
@@ -57,13 +73,16 @@ class ServiceProfile(NamedTuple):
 _PATIENT = {"interval": "2", "timeout": "15"}
 
 
-def _define_postgresql(unit: str, pg_isready: str, data_dir: str, log_file: str) -> ServiceProfile:
+def _define_postgresql(
+    unit: str, pg_isready: str, data_dir: str, log_file: str, data_query: DataQuery | None = None
+) -> ServiceProfile:
     # The check's own timeout replaces that of pg_isready. As root, each run would log a failed login.
     command = f"{pg_isready} --timeout 0"
     return ServiceProfile(
         "database",
         unit,
         data_dir=data_dir,
+        data_query=data_query,
         check={"run": command, "user": "postgres", **_PATIENT},
         # After the crash of one backend, the server replays its log without exiting.
         recovery=RecoveryQuery(command, "postgres", "rejecting connections"),
@@ -77,6 +96,7 @@ def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
         "database",
         unit,
         data_dir="/var/lib/mysql",
+        data_query=DataQuery("my_print_defaults mysqld server mariadb mariadbd", "^--datadir=(/.*)$", "/var/lib/mysql"),
         check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
         kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
     )
@@ -89,6 +109,7 @@ PROFILES = (
         "pg_isready --cluster {version}/{cluster}",
         "/var/lib/postgresql",
         "/var/log/postgresql/postgresql-{version}-{cluster}.log",
+        DataQuery("pg_conftool --short {version} {cluster} show data_directory", "^(/.*)$"),
     ),
     _define_postgresql(  # the RPMs of postgresql.org
         r"postgresql-(?P<version>\d+)",
@@ -135,9 +156,10 @@ def find_profile(name: str) -> ServiceProfile | None:
     for profile in PROFILES:
         if match := re.fullmatch(profile.unit, unit):
             values = match.groupdict()
-            recovery = profile.recovery
+            query, recovery = profile.data_query, profile.recovery
             return profile._replace(
                 check={key: value.format_map(values) for key, value in profile.check.items()},
+                data_query=query and query._replace(command=query.command.format_map(values)),
                 recovery=recovery and recovery._replace(command=recovery.command.format_map(values)),
                 log_file=profile.log_file.format_map(values),
             )
@@ -155,6 +177,11 @@ def list_package_units(agent: str, parameters: Mapping[str, str]) -> set[str]:
         if row_agent == agent and (match := re.fullmatch(pattern, parameters.get(parameter, "").rstrip("/")))
         for unit in units
     }
+
+
+def is_database_agent(agent: str) -> bool:
+    """True for the OCF agent of a known database, such as "pgsql"."""
+    return any(row_agent == agent for row_agent, *_ in _PACKAGE_DATA)
 
 
 def has_role(name: str, role: str) -> bool:

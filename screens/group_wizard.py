@@ -623,7 +623,7 @@ class GroupWizard(ModalScreen[None]):
             settings.pop(key, None)
         service.kind, service.agent, service.values = choice.kind, choice.agent, settings | choice.values
         service.problems = None
-        self.draft.update_mount_point()
+        self.draft.follow_profiles()
         if self.catalog.can_promote and self.catalog.needs_promotion(choice.program) and len(self.draft.resources) == 1:
             self.draft.options["clone"] = "promotable"
         await self.show_page(service)

@@ -8,9 +8,9 @@ from msgspec import Struct
 
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.api.errors import ControlError
-from hbcore.config.edit import group_edit
+from hbcore.config.edit import group_edit, profile_edit
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
-from hbcore.config.parsers import tunnel_key
+from hbcore.config.parsers import haresources, tunnel_key
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import ParseFailure
@@ -137,9 +137,12 @@ def render_files(options: InitOptions) -> dict[str, str]:
         group_files = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
         if options.name:
             group_files = group_edit.edit(group_files, 0, group_edit.GroupEdit(title=options.name))
-        if options.exclusive:
-            edit = group_edit.GroupEdit(options={"exclusive": options.exclusive})
-            group_files = group_edit.edit(group_files, 0, edit)
+        members = [resource for line in haresources.parse(texts["haresources"])[0] for resource in line.resources]
+        by_profiles = "false" if profile_edit.are_declared_non_exclusive(members, members) else ""
+        if exclusive := options.exclusive or by_profiles:
+            group_files = group_edit.edit(group_files, 0, group_edit.GroupEdit(options={"exclusive": exclusive}))
+        for index, resource in enumerate(members):
+            group_files = profile_edit.write_settings(group_files, 0, index, resource, has_check=False)
         if yaml := group_edit.apply_default_failback(group_files, 0).yaml:
             texts[HBCORE_YAML] = yaml
     return texts

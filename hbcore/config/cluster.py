@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
 from hbcore.config.check_hosts import add_share_checks, complete_checks
+from hbcore.config.data_location import check_data_locations, mounts_drbd_device
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
     is_opaque_storage,
@@ -205,6 +206,7 @@ def _build_groups(
     constraints = {name: group_options.constraint_entries for name, group_options in options.items()}
     groups = apply_constraints(groups, constraints, yaml_report)
     check_mount_order(groups, resources_report)
+    check_data_locations(groups, resources_report)
     return groups
 
 
@@ -270,6 +272,7 @@ def _build_group(
         stale_data=StaleData(options.get_value("stale_data").word),
         claims_disks=options.get_value("disk_claim").word != "off",
         accepts_unfenced_disk=options.get_value("unfenced_disk").word == "accept",
+        accepts_local_data=options.get_value("local_data").word == "accept",
     )
 
 
@@ -289,7 +292,7 @@ def _apply_drbd_rules(group: GroupDef, options: GroupOptions | None, ha_cf: HaCf
     """Check the settings that depend on whether a group has DRBD, and give a DRBD group manual failback by default."""
     values = options.values if options else {}
     if not any(resource.drbd_resource for resource in (*group.resources, *group.disabled)):
-        if "stale_data" in values:
+        if "stale_data" in values and not any(map(mounts_drbd_device, group.resources)):
             report.error(values["stale_data"].line, "stale-data-no-drbd", group=group.display_name)
         return group
     if "exclusive" in values and not group.exclusive:

@@ -19,7 +19,8 @@ CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the
 SHARE_PORTS = {"nfs": 2049, "nfs4": 2049, "cifs": 445, "smb3": 445}  # by file system type
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 _READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
-_ZFS_AGENT = "ZFS"  # imports a pool, which mounts its file systems
+ZFS_AGENT = "ZFS"  # imports a pool, which mounts its file systems
+_VOLUME_GROUP_PARAMETERS = {"LVM": "volgrpname", "LVM-activate": "vgname"}  # by agent
 _ESCAPED_BY_UDEV = re.compile(r"(?![\w#+.:=@-])[\x00-\x7f]")  # udev(7), SYMLINK
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
@@ -103,6 +104,12 @@ def is_opaque_storage(resource: Resource) -> bool:
     return resource.is_storage and resource.filesystem is None
 
 
+def get_volume_group(resource: Resource) -> str:
+    """Return the LVM volume group that the resource activates, or ""."""
+    parameter = _VOLUME_GROUP_PARAMETERS.get(resource.base_kind, "")
+    return resource.parameters.get(parameter, "").removeprefix("/dev/")
+
+
 def is_bind_mount(resource: Resource) -> bool:
     return not {"bind", "rbind"}.isdisjoint(resource.mount_options)
 
@@ -122,7 +129,7 @@ def convert_mount_unit(unit: Resource, text: str) -> Resource:
 
 def mounts_block_device(resource: Resource) -> bool:
     """True for a ZFS pool, or a Filesystem on a disk or an image as opposed to a share, a bind mount or memory."""
-    if resource.base_kind == _ZFS_AGENT:
+    if resource.base_kind == ZFS_AGENT:
         return True
     if resource.filesystem is None:
         return False

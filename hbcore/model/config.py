@@ -532,6 +532,7 @@ class GroupDef(Struct, frozen=True):
     stale_data: StaleData = StaleData.CONFIRM
     claims_disks: bool = True  # a standby holds the group's block devices, so that they cannot be mounted there
     accepts_unfenced_disk: bool = False  # a pair without fencing takes it over after a timeout, without proof
+    accepts_local_data: bool = False  # its databases need not have their data on its storage
 
     @property
     def display_name(self) -> str:
@@ -647,6 +648,7 @@ class GroupDef(Struct, frozen=True):
                         "allow-stale-data": self.stale_data is StaleData.ALLOW,
                         "no-disk-claim": not self.claims_disks,
                         "accept-unfenced-disk": self.accepts_unfenced_disk,
+                        "accept-local-data": self.accepts_local_data,
                     }
                 ),
             }

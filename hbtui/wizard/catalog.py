@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
+from hbcore.api.client.public import has_role
 from hbcore.api.schema.agents import AgentDetails
 from hbcore.api.schema.inventory import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.messages import format_message
 from hbtui.views.formatting import format_size
 from hbtui.wizard.resources import WizardResource, parse_spec
-from hbtui.wizard.templates import DATABASE_AGENT, build_part, find_database_dir
-
-WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
+from hbtui.wizard.templates import DATABASE_AGENT, build_part
 
 
 class ResourceCatalog:
@@ -62,13 +61,13 @@ class ResourceCatalog:
 
     def list_web_servers(self, used: Collection[str]) -> list[str]:
         """Return the web servers that every node has, except those that are among the resource names in `used`."""
-        return [spec for spec in self._list_unused(used) if spec.removeprefix("systemd:") in WEB_SERVERS]
+        return [spec for spec in self._list_unused(used) if has_role(spec, "web")]
 
     def list_databases(self, used: Collection[str]) -> list[str]:
-        """Like `list_web_servers`, for the units of MariaDB and PostgreSQL. Nodes without systemd get an agent."""
+        """Like `list_web_servers`, for the units of databases. Nodes without systemd get an agent."""
         if self.services and not any(spec.startswith("systemd:") for spec in self.services):
             return [DATABASE_AGENT]
-        return [spec for spec in self._list_unused(used) if find_database_dir(spec)]
+        return [spec for spec in self._list_unused(used) if spec.startswith("systemd:") and has_role(spec, "database")]
 
     def _list_unused(self, used: Collection[str]) -> list[str]:
         used_names = {name.removesuffix(".service") for name in used}

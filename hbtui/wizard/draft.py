@@ -12,13 +12,13 @@ from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from hbcore.api.client.public import AFTER, GROUP_OPTIONS, is_secret_name, mask_secrets
+from hbcore.api.client.public import AFTER, GROUP_OPTIONS, find_profile, has_role, is_secret_name, mask_secrets
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.requests.inventory import ListGroupDefaults, PlannedResource
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
 from hbtui.views.formatting import split_names
-from hbtui.wizard.catalog import WEB_SERVERS, ResourceCatalog
+from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.resources import (
     ADDRESS_AGENTS,
     CHECK,
@@ -35,7 +35,7 @@ from hbtui.wizard.resources import (
     parse_spec,
     select_values,
 )
-from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_part, find_database_dir
+from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_part
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "prefers-apart")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
@@ -108,6 +108,7 @@ class GroupDraft:
         defaults = {"name": _choose_name(template.name, used_names), **template.options}
         entered = {key: value for key, value in self.options.items() if value != self._default_options.get(key, "")}
         self.template, self.options, self._default_options = template, defaults | entered, defaults
+        self.follow_profiles()
 
     def add_resource(self, resource: WizardResource) -> int:
         """Insert an address after the last one, a disk before the services, and the rest last. Return the index."""
@@ -117,6 +118,7 @@ class GroupDraft:
         if resource.kind == "disk":
             index = self._find_disk_position()
         self.resources.insert(index, resource)
+        self.follow_profiles()
         return index
 
     def _find_disk_position(self) -> int:
@@ -143,12 +145,12 @@ class GroupDraft:
         """Store the values of a resource's fields, and adjust the defaults that depend on them.
 
         The file system type switches between ext4 and nfs to suit the device, and an agent's data directory follows
-        the mount point of its disk. See also `update_mount_point`.
+        the mount point of its disk. See also `follow_profiles`.
         """
         old = resource.arguments
         resource.values |= values
         new = resource.arguments
-        self.update_mount_point()
+        self.follow_profiles()
         if resource.kind != "disk" or resource.original is not None:
             return
         is_share = ":/" in new.get("device", "")
@@ -158,10 +160,17 @@ class GroupDraft:
             if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
 
-    def update_mount_point(self) -> None:
+    def follow_profiles(self) -> None:
+        """Propose the health checks and the mount point that the profiles of the units call for."""
+        for resource in self.resources if self.has_checks else ():
+            resource.propose_check()
+        self._update_mount_point()
+
+    def _update_mount_point(self) -> None:
         """Mount the template's disk where its database's unit keeps the data, unless the user has chosen a place."""
         database = self._parts.get("database")
-        directory = find_database_dir(database.spec) if database else ""
+        profile = find_profile(database.spec) if database and database.spec.startswith("systemd:") else None
+        directory = profile.data_dir if profile else ""
         if directory in ("", self._proposed_mount_point):
             return
         disk = self._parts["disk"]
@@ -195,7 +204,7 @@ class GroupDraft:
         if resource not in (*checked, *services):
             resource = next(reversed(checked or services), None)
         values, prefix = (resource.values, CHECK) if resource else (self.options, self.check_prefixes[0])
-        may_serve_http = resource is None or resource.title.removesuffix(".service") in WEB_SERVERS
+        may_serve_http = resource is None or has_role(resource.title, "web")
         if not values.get(f"{prefix}kind") and not self.is_edited and may_serve_http:
             values |= build_check_values({"http": DEFAULT_CHECK_PATH}, prefix)
         return resource, prefix + (values.get(f"{prefix}kind") or "kind")
@@ -319,8 +328,11 @@ class GroupDraft:
             resend = original is not None and original.program != resource.program
             changes = _compare(select_values(old, POLICY), select_values(resource.values, POLICY), resend=resend)
             policy += [f"{subject}:{key}={value}" for key, value in changes.items()]
-            if self.has_checks:
-                checks += [(subject, text) for text in _list_check_changes(old, resource.values, CHECK, resend=resend)]
+            implied = resource.profile_check if original is None or resend else {}  # the nodes write it unasked
+            if not self.has_checks or (implied and resource.check == implied):
+                continue
+            texts = _list_check_changes(old, resource.values, CHECK, resend=resend)
+            checks += [(subject, text) for text in texts or ([""] if implied else [])]
         return policy, checks
 
     def _name_resource(self, resource: WizardResource, position: int) -> str:

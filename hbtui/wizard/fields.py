@@ -7,7 +7,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from hbcore.api.client.public import AFTER, GROUP_OPTIONS, GroupOption, is_secret_name, split_parameters
+from hbcore.api.client.public import (
+    AFTER,
+    GROUP_OPTIONS,
+    GroupOption,
+    has_role,
+    is_database_agent,
+    is_secret_name,
+    split_parameters,
+)
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -94,6 +102,8 @@ def _is_option_visible(option: GroupOption, draft: GroupDraft, values: Mapping[s
         return True
     kinds = {resource.kind for resource in draft.resources}
     mounts_device = any(resource.mounts_device for resource in draft.resources)
+    if option.needs == "database":
+        return any(has_role(item.title, "database") or is_database_agent(item.title) for item in draft.resources)
     if option.needs == "drbd":
         return "drbd" in kinds
     if option.needs == "filesystem":

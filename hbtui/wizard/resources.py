@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Literal
 
-from hbcore.api.client.public import split_parameters
+from hbcore.api.client.public import find_profile, split_parameters
 from hbcore.api.schema.inventory import ResourceConfigInfo
 from hbcore.messages.i18n import _
 
@@ -49,6 +49,7 @@ class WizardResource:
         name: The configured resource's name, or "".
         verbatim_spec: The configured resource's spec, or "".
         problems: The result of the nodes' validation, or None if they have not validated the current values.
+        proposed_check: Its `profile_check` at the last call of `propose_check`.
     """
 
     kind: ResourceKind
@@ -58,6 +59,7 @@ class WizardResource:
     name: str = ""
     verbatim_spec: str = ""
     problems: Problems | None = None
+    proposed_check: dict[str, str] = field(default_factory=dict)
 
     @property
     def arguments(self) -> dict[str, str]:
@@ -90,6 +92,23 @@ class WizardResource:
         """True for a file system, in either spelling, unless its device is SERVER:/PATH or //SERVER/PATH."""
         is_filesystem = self.program.rpartition(":")[2] == DISK_AGENT
         return is_filesystem and not re.match(r"//|[^/].*:/", self.arguments.get("device", ""))
+
+    @property
+    def profile_check(self) -> dict[str, str]:
+        """The values of the health check in its unit's profile, if it has one."""
+        profile = find_profile(self.spec) if self.spec.startswith("systemd:") else None
+        return build_check_values(profile.check, CHECK) if profile and profile.check else {}
+
+    @property
+    def check(self) -> dict[str, str]:
+        """The values of its health check that are set."""
+        return {CHECK + key: value for key, value in select_values(self.values, CHECK).items()}
+
+    def propose_check(self) -> None:
+        """Fill in the health check of its profile after the unit has changed, unless the user has set another one."""
+        if self.profile_check != self.proposed_check and self.check == self.proposed_check:
+            self.values |= dict.fromkeys(self.check, "") | self.profile_check
+        self.proposed_check = self.profile_check
 
     @property
     def title(self) -> str:
@@ -134,7 +153,9 @@ def load_resource(spec: str, config: ResourceConfigInfo) -> WizardResource:
     original.verbatim_spec = spec
     original.values |= {POLICY + key: value for key, value in config.policy.items()}
     original.values |= build_check_values(config.check, CHECK)
-    return WizardResource(original.kind, original.agent, dict(original.values), original)
+    return WizardResource(
+        original.kind, original.agent, dict(original.values), original, proposed_check=original.profile_check
+    )
 
 
 def is_address(text: str) -> bool:

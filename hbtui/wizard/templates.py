@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from msgspec import Struct
@@ -20,12 +19,6 @@ from hbtui.wizard.resources import (
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
-# The units of the database packages, and the directory below which each keeps its data.
-DATABASE_DIRS = {
-    r"systemd:mariadb": "/var/lib/mysql",
-    r"systemd:postgresql@.+": "/var/lib/postgresql",  # Debian
-    r"systemd:postgresql(-\d+)?": "/var/lib/pgsql",  # Red Hat, and the RPMs of postgresql.org
-}
 # For nodes without systemd. The agent's default log is in /var/log/mysql, which MariaDB's package does not create.
 DATABASE_AGENT = f"ocf:heartbeat:mysql::datadir={DEFAULT_MOUNT_POINT}/mysql::log=/var/lib/mysql.log"
 
@@ -42,7 +35,7 @@ PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
     "nfs-volume": ("agent", "ocf:heartbeat:LVM-activate", {"arg.vgname": "nfs", "arg.vg_access_mode": "system_id"}),
     "nfs-disk": ("disk", DISK_AGENT, {DEVICE_KEY: "/dev/nfs/data", "arg.directory": "/srv/nfs", "arg.fstype": "ext4"}),
     "nfsdcld": ("service", "", {SERVICE_KEY: "systemd:nfsdcld"}),
-    "nfs-server": ("service", "", {SERVICE_KEY: "systemd:nfs-server", "check.kind": "tcp", "check.tcp": "2049"}),
+    "nfs-server": ("service", "", {SERVICE_KEY: "systemd:nfs-server"}),
     "nfs-mountd": ("service", "", {SERVICE_KEY: "systemd:nfs-mountd"}),
     # As in docs/recipes/container.md. The port depends on the image, so the wizard asks for it.
     "container": ("service", "", {SERVICE_KEY: "systemd:container", "check.kind": "tcp"}),
@@ -206,12 +199,6 @@ def find_demo_blockers(options: Mapping[str, str]) -> dict[str, str]:
             if has_same_check and template.demo_blocker:
                 blockers[key] = template.demo_blocker
     return blockers
-
-
-def find_database_dir(spec: str) -> str:
-    """Return the directory that a database's unit needs on the shared disk, or "" for any other resource."""
-    unit = spec.removesuffix(".service")
-    return next((directory for pattern, directory in DATABASE_DIRS.items() if re.fullmatch(pattern, unit)), "")
 
 
 def build_part(part: str) -> WizardResource:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 
-from hbcore.api.client.public import ApiClient, ControlError, JournalFollower
+from hbcore.api.client.public import ApiClient, ControlError, JournalFollower, describe_log_file
 from hbcore.api.schema.agents import JournalExcerpt, JournalParams
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
@@ -59,6 +59,8 @@ class OutputPage(TextView):
             elif not excerpt.cursor:
                 text = format_message("journal-empty", resource=excerpt.resource, node=excerpt.node)
                 self._journal_notes.append(((text, "muted"),))
+            if hint := describe_log_file(excerpt):
+                self._journal_notes.append(((hint, "muted"),))
 
     def update_content(self) -> None:
         """Keep the end of the journal in view, unless the user has scrolled away from it."""

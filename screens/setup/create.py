@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from textual import on
 
 from hbcore.admin.provision.facade import CheckedPlan, SetupOptions, select_local_daemon
-from hbcore.api.client.public import SUDO_PREFIX, ControlError, list_ssh_hosts
+from hbcore.api.client.public import SUDO_PREFIX, ControlError, find_profile, has_role, list_ssh_hosts
 from hbcore.api.requests.alert import AddAlertRecipient
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.fence import AddFenceDevice
@@ -21,7 +21,6 @@ from hbcore.messages.i18n import _
 from hbtui.views.formatting import split_names
 from hbtui.widgets.form import Form, FormField
 from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
-from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import DEFAULT_CHECK_PATH
 from screens.dialogs.overlap import OverlapDialog
 from screens.setup.flow import (
@@ -37,7 +36,6 @@ from screens.setup.provision import CheckStep, ProvisionFlow, ReviewStep, RunSte
 from screens.setup.report import Line
 
 ALERT_NAME = "admin"
-COMMON_SERVICES = ("nginx", "apache2", "httpd", "haproxy", "caddy", "postgresql", "mariadb", "redis-server")
 COMMON_FENCE_AGENTS = ("fence_ipmilan", "fence_redfish", "fence_vmware_rest", "fence_virsh")
 
 
@@ -75,7 +73,7 @@ def build_node_fields() -> list[FormField]:
 
 
 def find_web_server(services: Sequence[str]) -> str | None:
-    return next((name for name in services if name.removeprefix("systemd:") in WEB_SERVERS), None)
+    return next((name for name in services if has_role(name, "web")), None)
 
 
 def choose_example_address(networks: Sequence[str]) -> str:
@@ -95,7 +93,8 @@ def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> li
         return None
 
     names = dict.fromkeys(service.removeprefix("systemd:") for service in services)
-    installed = [name for common in COMMON_SERVICES for name in names if name.partition("@")[0] == common]
+    # A database is not offered, because it needs storage, which setup does not add.
+    installed = [name for name in names if find_profile(name) and not has_role(name, "database")]
     return [
         FormField("address", "Virtual IP", example=choose_example_address(networks), validate=validate_address,
                   help="An unused address for clients to connect to. It moves with the service."),

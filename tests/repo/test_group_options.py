@@ -34,7 +34,12 @@ pytestmark = pytest.mark.parametrize("option", GROUP_OPTIONS.values(), ids=list(
 def write_group(option: GroupOption, directory: Path) -> AdminContext:
     """Write a configuration with one group to which the option applies."""
     disk = "Filesystem::/dev/sdq1::/srv/data::ext4"
-    storage = {"drbd": "drbddisk::r0", "filesystem": disk, "exclusive": disk}.get(option.needs, "")
+    storage = {
+        "drbd": "drbddisk::r0",
+        "filesystem": disk,
+        "exclusive": disk,
+        "database": f"{disk} systemd:mariadb",
+    }.get(option.needs, "")
     resources = f"node1 {GROUP}/24/eth0 {storage}\n"
     path = write_config(directory / "ha.d", {**BASE, "haresources": resources, "hbcore.yaml": YAML})
     return AdminContext(config_dir=path, local_only=True)

@@ -121,7 +121,8 @@ def test_engine_and_model_import_only_msgspec_and_pure_stdlib_modules(package: s
     assert len(trace.imported) > 4
     assert impure_imports(trace) == set()
     assert third_party_modules(trace) <= {"msgspec", "typing_extensions"}  # msgspec imports typing_extensions
-    assert {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")} == {package, "model"}
+    own_packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
+    assert own_packages == {package, "model", "service_profiles"}
     # These must not be loaded indirectly either.
     assert (
         trace.roots() & {"asyncio", "logging", "multiprocessing", "random", "select", "socket", "ssl", "subprocess"}
@@ -148,6 +149,7 @@ def test_low_level_packages_load_only_the_model(room: str) -> None:
         "paths",
         "trusted_paths",
         "redact",
+        "service_profiles",
         *TEXT_MODULES,
     }
 
@@ -171,6 +173,7 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
         "group_options",
         "paths",
         "redact",
+        "service_profiles",
         *TEXT_MODULES,
     }
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules

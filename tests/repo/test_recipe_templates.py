@@ -18,7 +18,7 @@ from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.agents import lookup
 from hbcore.cli import tree
 from hbtui.wizard.draft import GroupDraft
-from hbtui.wizard.resources import ADDRESS_KEY, DEVICE_KEY
+from hbtui.wizard.resources import ADDRESS_KEY, DEVICE_KEY, SERVICE_KEY
 from hbtui.wizard.templates import TEMPLATES
 from tests.support.cluster.containers import VIP
 from tests.support.cluster.storage_recipe import DISK
@@ -43,6 +43,14 @@ class WizardEntry(NamedTuple):
 ENTRIES_BY_PAGE = {
     "kubernetes-api.md": [WizardEntry("k8s", "k8s")],
     "dns.md": [WizardEntry("dns", "dns1"), WizardEntry("dns", "dns2", "node2", "192.168.100.101")],
+    "postgresql.md": [
+        WizardEntry(
+            "db", "db", values={"disk": {DEVICE_KEY: DISK}, "database": {SERVICE_KEY: "systemd:postgresql@15-main"}}
+        )
+    ],
+    "mariadb.md": [
+        WizardEntry("db", "db", values={"disk": {DEVICE_KEY: DISK}, "database": {SERVICE_KEY: "systemd:mariadb"}})
+    ],
     "nfs.md": [WizardEntry("nfs", "nfs")],
     "container.md": [
         WizardEntry("container", "container", values={"disk": {DEVICE_KEY: DISK}, "container": {"check.tcp": "6379"}})
@@ -53,7 +61,7 @@ ENTRIES_BY_PAGE = {
 @pytest.fixture(autouse=True)
 def placeholder_agents(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Let the recipes' units and agent be found, whatever this host has installed. Nothing starts them."""
-    for unit in ("nfsdcld", "nfs-server", "nfs-mountd", "container"):
+    for unit in ("nfsdcld", "nfs-server", "nfs-mountd", "container", "postgresql@", "mariadb", "smbd"):
         (tmp_path / f"{unit}.service").write_text("[Service]\nExecStart=/bin/false\n")
     agent = tmp_path / "resource.d/heartbeat/LVM-activate"
     agent.parent.mkdir(parents=True)
@@ -68,7 +76,9 @@ def placeholder_agents(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 
 def follow_page(page: str, directory: Path) -> AdminContext:
-    commands = list(iter_command_lines("".join(step.script for step in read_recipe(page, "Set it up"))))
+    commands = list(
+        iter_command_lines("".join(step.script for step in read_recipe(page, "Set it up")).replace("$DISK", DISK))
+    )
     options = EMPTY_CLUSTER
     if commands[0][:2] == ["cluster", "setup"]:
         given = tree.load_path("cluster setup").make_context("setup", commands.pop(0)[2:]).params
@@ -96,6 +106,7 @@ def follow_wizard(entries: list[WizardEntry], directory: Path) -> AdminContext:
     return context
 
 
+@pytest.mark.needs("pg_virtualenv", "mariadbd")  # the programs and the user of their checks
 @pytest.mark.parametrize("page", ENTRIES_BY_PAGE)
 def test_template_writes_the_groups_of_its_recipe(page: str, tmp_path: Path) -> None:
     entries = ENTRIES_BY_PAGE[page]
@@ -105,3 +116,8 @@ def test_template_writes_the_groups_of_its_recipe(page: str, tmp_path: Path) -> 
         expected = read_group_definition(by_page, entry.name)
         assert expected.checks or any(member.check for member in expected.members)
         assert read_group_definition(by_wizard, entry.name) == expected
+
+
+def test_samba_recipe_gets_its_check_from_the_profile(tmp_path: Path) -> None:
+    *_, smbd = read_group_definition(follow_page("samba.md", tmp_path / "page"), "files").members
+    assert smbd.check == {"tcp": "445"}

@@ -24,7 +24,7 @@ from hbcore.messages import format_message
 from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard import templates
 from hbtui.wizard.catalog import ResourceCatalog
-from hbtui.wizard.resources import ADDRESS_KEY, parse_spec
+from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, parse_spec
 from screens import group_wizard
 from screens.dialogs.overlap import OverlapDialog
 from screens.dialogs.search import SearchEntry, rank_entries
@@ -137,6 +137,26 @@ async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
         await tui.press("escape", "ctrl+r")
         settings = GroupSettings(resource_check=[("httpd", "http=/")])
         assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
+
+
+@pytest.mark.system
+async def test_form_shows_the_check_of_a_profile_until_the_user_removes_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        await tui.press(*["down"] * list(wizard.templates).index("app"))
+        await tui.until(lambda: wizard.draft.options["name"] == "app")
+        await wizard.show_page(wizard.draft.resources[-1])
+        for unit, command in (("postgresql@15-main", "pg_isready"), ("mariadb", "mariadb-admin ping")):
+            wizard.form.set_values({SERVICE_KEY: f"systemd:{unit}"})
+            wizard.store_form()
+            await tui.shows(command)
+            wizard.store_form()
+            assert wizard.draft.build_request().settings.resource_check == []
+        wizard.form.set_values({"check.kind": ""})
+        wizard.store_form()
+        assert wizard.draft.build_request().settings.resource_check == [("mariadb", "")]
 
 
 @pytest.mark.system

@@ -19,7 +19,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, shared_secrets
-from hbcore.admin.check import drbd, members, readiness
+from hbcore.admin.check import databases, drbd, members, readiness
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
@@ -29,6 +29,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
+from hbcore.config.data_location import NO_STORAGE_CODE
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.config.refusals import enforce_refusals
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
@@ -131,6 +132,9 @@ def validate_files(
     problems = enforce_refusals((_restore_paths(item, staging_dir, config_dir) for item in problems), tolerated)
     if result.config is not None:
         problems = [item for item in problems if _is_caused_by_change(item, current.problems, known_problems)]
+        problems = [
+            replace(item, severity=Severity.ERROR) if item.code == NO_STORAGE_CODE else item for item in problems
+        ]
     findings = [problem_to_api(item) for item in problems]
     if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
         code = "config-edits-pending"
@@ -159,6 +163,7 @@ def _check_additions(
     problems = list(validate_ocf_resources(new, staging_dir, old_resources))
     problems += readiness.check_disks(new.groups, node, old_resources)
     problems += drbd.find_problems(new, config_dir, node, old)
+    problems += databases.find_problems(new, node, old)
     old_targets = {target.to for target in old.alerts} if old else set()
     if targets := [target for target in new.list_alert_targets(node) if target.to not in old_targets]:
         from hbcore.alerts.delivery import check_alert_targets  # slow to load

@@ -125,16 +125,14 @@ def _check_startup(group: GroupDef, name: str, report: ConfigReport, disabled: C
 
 
 def _check_mounted_devices(group: GroupDef, reports: Mapping[str, ConfigReport]) -> Iterator[Problem]:
-    """Warn about a file system on a DRBD device that no earlier resource of the group promotes."""
+    """Warn about a file system on a DRBD device of another resource than those that the group promotes."""
     promoted: list[str] = []
     for resource in group.resources:
         promoted += filter(None, [resource.drbd_resource])
         device = to_device_path(resource.filesystem[0]) if resource.filesystem else ""
-        if not device.startswith("/dev/drbd"):
+        if not promoted or not device.startswith("/dev/drbd"):
             continue
-        if not promoted:
-            yield _make_problem(group, Severity.WARNING, "mount-not-promoted", device=device)
-        elif not any(_may_provide(name, reports[name], device) for name in promoted):
+        if not any(_may_provide(name, reports[name], device) for name in promoted):
             yield _make_problem(group, Severity.WARNING, "mount-other", device=device, names=", ".join(promoted))
 
 

@@ -10,15 +10,11 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
     FSTAB,
     Mount,
-    convert_mount_unit,
     find_mount_point,
-    is_writable_local_mount,
     iter_boot_mounts,
     iter_mounts,
     mounts_block_device,
@@ -143,40 +139,6 @@ def find_confusable_devices(
                         group.location.line, "disk-name-prefix", device=device, other=other, directory=directory
                     )
     return findings.finish()
-
-
-def find_unmanaged_volumes(config: ClusterConfig, node: str, root: Path = ROOT) -> tuple[Problem, ...]:
-    """Reject a logical volume that no resource activates. A standby would keep its mapping through `pvmove`."""
-    groups = [replace(group, resources=tuple(map(_resolve_mount_unit, group.resources))) for group in config.groups]
-    volumes = {
-        resource.filesystem[0]
-        for group in groups
-        if group.claims_disks and len(group.prefer) > 1
-        for resource in filter(is_writable_local_mount, group.resources)
-        if resource.filesystem and not resource.policy.per_node and _is_logical_volume(resource.filesystem[0], root)
-    }
-    if not volumes:
-        return ()
-    from hbcore.daemon.monitors.shared_disks import iter_required_disks  # pulse keeps whatever is imported here
-
-    findings = ProblemReport("haresources")
-    for disk in iter_required_disks(groups, node):
-        if disk.name in volumes:
-            findings.error(disk.group.location.line, "disk-volume-unmanaged", device=disk.name)
-    return findings.finish()
-
-
-def _resolve_mount_unit(resource: Resource) -> Resource:
-    if resource.filesystem is not None or not find_mount_point(resource):
-        return resource
-    from hbcore.host.services import read_unit_files  # pulse keeps whatever is imported here
-
-    return convert_mount_unit(resource, read_unit_files(resource.kind))
-
-
-def _is_logical_volume(device: str, root: Path) -> bool:
-    name = os.path.basename(os.path.realpath(to_device_path(device)))
-    return read_text(root / "sys/class/block" / name / "dm/uuid").startswith("LVM-")
 
 
 def _list_mounts_of_same_disk(config: ClusterConfig, resource: Resource) -> set[str]:

@@ -21,7 +21,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import fence_agents, mounts, network, promotable, secrets, unicast, units
+from hbcore.admin.check import fence_agents, mounts, network, promotable, secrets, unicast, units, volumes
 from hbcore.admin.check.scripts import check_status_action
 from hbcore.agents import metadata, ocf, route
 from hbcore.agents.exit_status import AgentClass
@@ -130,7 +130,7 @@ def run_preflight(
     problems += program_problems
     if options.is_on_node(draft):
         _add_host_problems(problems, draft, options, is_valid=config is not None)
-        unsafe = (*mounts.find_confusable_devices(draft, scripts), *mounts.find_unmanaged_volumes(draft, local_node))
+        unsafe = (*mounts.find_confusable_devices(draft, scripts), *volumes.find_unmanaged_volumes(draft, local_node))
         problems += _downgrade_errors(unsafe) if joining or committed else unsafe  # a boot may rename disks
     else:
         problems += mounts.find_mistyped_fstypes(draft)

@@ -25,7 +25,7 @@ class ConfiguredAgent(NamedTuple):
 def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> None:
     """Add an error to `findings` for each wrapper, unstable alias, ordering cycle, and unsafe trigger or helper.
 
-    A unit whose failure would go unnoticed gets a warning, except on Pacemaker, which has no health checks.
+    A unit whose failure would go unnoticed is refused, except on Pacemaker, which has no health checks.
     """
     try:
         units = query_units(find_unit_name(item.agent) for item in agents)
@@ -37,8 +37,8 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
         unit = units.get(find_unit_name(agent))
         if unit is None:
             continue
-        if group and not unit.is_wrapper and hides_failure(unit, resource):
-            findings.warning(line, "unit-no-status", resource=resource.name, group=group.display_name)
+        if group and not unit.is_wrapper and resource.is_monitored and hides_failure(unit, resource):
+            findings.refuse(line, "unit-no-status", resource=resource.name)
         if unit.instances:
             instances = ", ".join(map(format_unit_spec, unit.instances))
             findings.error(line, "unit-wrapper", resource=resource.name, unit=unit.name, instances=instances)

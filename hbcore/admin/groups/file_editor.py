@@ -1,7 +1,7 @@
 """Edit the groups in hbcored's configuration files.
 
-This module resolves names, positions new resources and adopts the timeouts that agents recommend. It refuses to edit
-files that have errors. `hbcore.config.edit.group_edit` changes the text.
+This module resolves names, positions new resources and adopts their profiles and recommended timeouts. It refuses to
+edit files that have errors. `hbcore.config.edit.group_edit` changes the text.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.inventory import GroupConfigInfo, ResourceConfigInfo
 from hbcore.api.schema.replication import ConfigFinding
-from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
+from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, profile_edit, resource_spec, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.edit.resource_spec import StoredResource
 from hbcore.config.exclusivity import classify_group
@@ -488,8 +488,8 @@ class GroupFileEditor:
     ) -> None:
         """Write to hbcore.yaml what belongs to a group whose line in haresources has just been edited.
 
-        The `changed` resources get their `params` and `policy`. The `new` ones among them also get the timeouts that
-        their agents recommend, if those exceed the defaults.
+        The `changed` resources get their `params` and `policy`. The `new` ones among them also get the settings of
+        their profiles, and the timeouts that their agents recommend if those exceed the defaults.
         """
         settings.refuse_pacemaker_options({"--clone": given.clone, "--meta": given.meta})
         lines, problems = haresources.parse(self.files.haresources)
@@ -498,9 +498,10 @@ class GroupFileEditor:
         words = haresources_edit.list_words(self.files.haresources)[group][1:]
         indexes = {word: n for n, word in enumerate(words)}
         changed = [item for item in changed if item.word in indexes]  # the others were both replaced and dropped
+        added = [lines[group].resources[indexes[item.word]] for item in changed if item in new]
         if "exclusive" not in given.options:
-            added = [lines[group].resources[indexes[item.word]] for item in changed if item in new]
             self._assume_exclusivity(group, added)
+        self._write_profiles(group, added, given)
         is_exclusive = self._will_be_exclusive(lines[group], given)
         policies: dict[int, Policy] = {}
         for item in changed:
@@ -522,13 +523,26 @@ class GroupFileEditor:
         self._set_checks(group, given)
 
     def _assume_exclusivity(self, group: int, added: Sequence[Resource]) -> None:
-        """Make a group exclusive if nobody has said that its new resources may run twice."""
+        """Make a group exclusive if neither the user nor a profile says that its new resources may run twice."""
         line = self.list_groups()[group]
         declared = self._get_declared_exclusivity(line)
-        if assumed := find_assumed_exclusivity(group, line.resources, added, declared):
+        if declared != "true" and profile_edit.are_declared_non_exclusive(line.resources, added):
+            self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": "false"}))
+        elif assumed := find_assumed_exclusivity(group, line.resources, added, declared):
             self._assumed = assumed
             if declared:
                 self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": ""}))
+
+    def _write_profiles(self, group: int, added: Sequence[Resource], given: GroupSettings) -> None:
+        """Write the settings of new resources' profiles. A given check inherits nothing, least of all the user."""
+        checked = [
+            settings.find_member_or_position(query, self.list_members(group))
+            for query, changes in checks.parse_options(given.resource_check).items()
+            if changes is None or checks.parse_target(changes)
+        ]
+        for index, resource in enumerate(self.list_groups()[group].resources):
+            if resource in added:
+                self.files = profile_edit.write_settings(self.files, group, index, resource, has_check=index in checked)
 
     def store_spec(
         self, spec: str, previous: StoredResource | None = None, params: Mapping[str, str] | None = None

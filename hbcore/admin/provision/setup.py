@@ -41,6 +41,7 @@ from hbcore.api.requests.provision import HostSubnet
 from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
+from hbcore.config.data_location import NO_STORAGE_CODE
 from hbcore.config.load import HBCORE_YAML, parse_draft, parse_valid
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax import values
@@ -109,6 +110,8 @@ def plan_setup(
             _check_running_cluster(hosts, status)
     on_progress(make_message("setup-checking"))
     findings = check_hosts(hosts, drafts)
+    if source in newcomers:
+        findings = [_refuse_database(item) if item.code == NO_STORAGE_CODE else item for item in findings]
     findings += _warn_of_former_peers(hosts, newcomers)
     overlap = None
     if source in newcomers and (assumed := _find_assumed_exclusivity(options, files)):
@@ -177,10 +180,15 @@ def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Mess
     return [make_message("setup-virtual-machines", nodes=", ".join(virtual))]
 
 
+def _refuse_database(finding: DoctorFinding) -> DoctorFinding:
+    """Refuse a new database without storage. The usual advice names an option that setup does not have."""
+    return replace(finding, severity=Severity.ERROR, text=coded("setup-database"))
+
+
 def _find_assumed_exclusivity(options: SetupOptions, files: FileContents) -> AssumedExclusivity | None:
     """Return what setup must assume about the group of a configuration that it has generated."""
     groups = parse_draft(files).groups
-    if options.exclusive or not groups:
+    if options.exclusive or not groups or not groups[0].exclusive:
         return None
     return find_assumed_exclusivity(0, groups[0].resources, groups[0].resources)
 

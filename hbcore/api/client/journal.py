@@ -13,7 +13,9 @@ from hbcore.api.schema.agents import JournalExcerpt, JournalParams
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, ResourceStatus
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded, get_argument
+from hbcore.service_profiles import find_profile
 
 MAX_JOURNALS = 12  # each takes a process on its node for every poll
 MAX_EVENTS = 1000
@@ -39,6 +41,14 @@ def list_journal_nodes(
             stopped_on = event.node
     nodes = [node for node in (failed_on, resource.node) if node]
     return list(dict.fromkeys(nodes)) or [stopped_on or status.node]
+
+
+def describe_log_file(excerpt: JournalExcerpt) -> str:
+    """Say where else the unit logs, or return "". That file may quote private data, so it is not read."""
+    profile = find_profile(excerpt.unit)
+    if profile is None or not profile.log_file:
+        return ""
+    return format_message("journal-log-file", resource=excerpt.resource, node=excerpt.node, path=profile.log_file)
 
 
 class JournalFollower:

@@ -56,7 +56,7 @@ from hbcore.api.client.connection import (
     query_node,
 )
 from hbcore.api.client.history import collect_history
-from hbcore.api.client.journal import JournalFollower
+from hbcore.api.client.journal import JournalFollower, describe_log_file
 from hbcore.api.client.last_command import LastCommand, forget_last_command, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
@@ -82,6 +82,7 @@ from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
 from hbcore.pasted_text import find_in_value, is_free_text
 from hbcore.paths import get_config_dir
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
+from hbcore.service_profiles import find_profile, has_role, is_database_agent
 from hbcore.suggestions import find_closest
 
 __all__ = [
@@ -140,6 +141,7 @@ __all__ = [
     "decode_text",
     "describe_acceptance",
     "describe_last_served",
+    "describe_log_file",
     "describe_restriction",
     "describe_risk",
     "encode_text",
@@ -155,6 +157,7 @@ __all__ = [
     "find_joint_acknowledgment",
     "find_outages",
     "find_partitions",
+    "find_profile",
     "find_secrets",
     "find_serving_groups",
     "find_worst_replica",
@@ -173,7 +176,9 @@ __all__ = [
     "get_config_dir",
     "get_fencing_state",
     "get_node_state",
+    "has_role",
     "is_check_url",
+    "is_database_agent",
     "is_free_text",
     "is_secret_name",
     "is_supported",

@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from hbcore.admin import name_matching
 from hbcore.api.client.connection import ApiClient, connect
-from hbcore.api.client.journal import JournalFollower
+from hbcore.api.client.journal import JournalFollower, describe_log_file
 from hbcore.api.client.peer_sessions import resolve_node_target
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import DescribeFenceAgent, ListFenceAgents
@@ -125,6 +125,8 @@ def _print_logs(found: _Logs) -> None:
     node = found.status.node
     print_lines([line for output in found.outputs for line in format_output(output, output.node or node)])
     _print_journals(found.journals)
+    for hint in filter(None, map(describe_log_file, found.journals)):
+        print_notice(hint)
 
 
 def _follow_journals(invocation: Invocation, found: _Logs) -> None:

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
-from hbcore.config.mounts import to_device_path
+from hbcore.config.mounts import get_volume_group, to_device_path
 from hbcore.host.process.run import run_process
 from hbcore.host.procfs import read_text
 from hbcore.host.storage.block_devices import is_ambiguous
@@ -26,7 +26,6 @@ LVM_INTERVAL_S = 30.0  # vgs reads every disk; this is also how long it may take
 DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 SYSFS_BLOCK = Path("/sys/class/block")
 OFFLINE_STATES = ("offline", "transport-offline")  # of a SCSI device; "blocked" means that it is reconnecting
-VOLUME_GROUP_PARAMETERS = {"LVM": "volgrpname", "LVM-activate": "vgname"}  # by agent
 # Takes no locks, and includes the volume groups that another node owns (lvmsystemid(7), lvmlockd(8)).
 VGS_COMMAND = "vgs --readonly --foreign --shared --noheadings --options vg_name --select vg_missing_pv_count=0"
 MAX_OUTPUT_BYTES = 65536
@@ -90,12 +89,6 @@ def _list_prerequisites(group: GroupDef, groups: Sequence[GroupDef]) -> list[Res
 
 def _may_create_disk(resource: Resource) -> bool:
     return resource.is_service and resource.filesystem is None and resource.base_kind not in NON_EXCLUSIVE_SCRIPTS
-
-
-def get_volume_group(resource: Resource) -> str:
-    """Return the LVM volume group that the resource activates, or ""."""
-    parameter = VOLUME_GROUP_PARAMETERS.get(resource.base_kind, "")
-    return resource.parameters.get(parameter, "").removeprefix("/dev/")
 
 
 async def _list_complete_volume_groups() -> list[str]:

@@ -13,10 +13,10 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.agents.search_path import SEARCH_PATH
-from hbcore.config.mounts import convert_mount_unit, find_mount_point
+from hbcore.config.mounts import convert_mount_unit, find_mount_point, get_volume_group
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.storage_fencing import holds_data, list_disks
-from hbcore.daemon.monitors.shared_disks import LVM_INTERVAL_S, MAX_OUTPUT_BYTES, POLL_INTERVAL_S, get_volume_group
+from hbcore.daemon.monitors.shared_disks import LVM_INTERVAL_S, MAX_OUTPUT_BYTES, POLL_INTERVAL_S
 from hbcore.host.process.run import run_process
 from hbcore.host.procfs import ROOT
 from hbcore.host.services import read_unit_files

@@ -9,7 +9,7 @@ MESSAGES = {
     "together with its service. Enable a timer or path outside the cluster, and give its job Requisite= and After= on "
     "a unit of the group",
     "unit-no-status": "a failure of {resource} would not be noticed, because its unit stays active without a process. "
-    "Give it a health check with `hbctl resource check {resource} --group {group} --run COMMAND`",
+    "Give it a `check` (`--resource-check {resource} run=COMMAND`), or set `monitor_interval: never` if intended",
     "unit-after-hbcored": "{unit} is ordered after hbcored, so a reboot could skip the stop of the groups. Remove "
     "hbcored.service and its alias heartbeat.service from the unit's After=, and run `systemctl daemon-reload`",
     "unit-helper-unbound": "{helper} could start on a standby, because PartOf= does not prevent that. Add "

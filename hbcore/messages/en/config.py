@@ -680,6 +680,10 @@ HOST_CHECKS = {
     "whose name begins the same way: rename a device, mount {other} later in the same group, or use a mount unit",
     "disk-mounted-again": "when the Filesystem agent unmounts {directory}, it also unmounts {other}, which is on the "
     "same disk: mount the disk once and its directories with the option `bind`, or use mount units",
+    "database-without-storage": "{resource} has no storage, so a move would leave its data behind: put a Filesystem "
+    "before it. If it replicates its data or needs none, set `local_data: accept` (`--local-data accept`)",
+    "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "
+    "group's disk there. If that is intended, set `local_data: accept` (`--local-data accept`)",
     "disk-volume-unmanaged": "no resource activates the logical volume {device}, so a standby would use its old layout "
     "after lvextend or pvmove: put ocf:heartbeat:LVM-activate before it, or set `disk_claim: off` if each node has its "
     "own volume",

@@ -81,8 +81,8 @@ MESSAGES: dict[str, str] = {
     "drbd-check-waits-at-boot": "DRBD resource {name} waits indefinitely for its peer at boot, which keeps hbcored "
     "from starting: set `wfc-timeout 30;` in its `startup` section at {file}",
     "drbd-check-not-enabled": "nothing brings up DRBD resource {name} at boot: run `systemctl enable drbd.service`",
-    "drbd-check-mount-not-promoted": "{device} is a DRBD device, but no drbddisk precedes it, so hbcored does not know "
-    "whether its data is current: add drbddisk::RESOURCE before the file system",
+    "drbd-not-promoted": "{device} is a DRBD device, but no drbddisk precedes it, so the group could start on stale "
+    "data: add drbddisk::RESOURCE before the file system, or accept that with `stale_data: allow`",
     "drbd-check-mount-other": "{device} does not belong to DRBD resource {names}: correct the device, or add the "
     "drbddisk for its resource before the file system",
     "drbd-check-own-file": "{path} is on the replicated file system {directory}, where hbcored would hang while DRBD "

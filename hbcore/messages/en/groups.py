@@ -7,7 +7,7 @@ MESSAGES: dict[str, str] = {
     "help-group-add": "Add a resource group and start it. Its resources run on one node, start in the given order and "
     "fail over together.",
     "example-group-add": "hbctl group add 192.168.100.100/24 systemd:apache2 --name web\n"
-    "hbctl group add 192.168.100.101/24 Filesystem::/dev/sdb1::/srv::ext4 systemd:mariadb --name db --prefer node2",
+    "hbctl group add 192.168.100.101/24 Filesystem::/dev/sdb1::/var/lib/mysql::ext4 systemd:mariadb --name db",
     "help-group-edit": "Change the settings or resources of a group. Everything else in the configuration is kept. An "
     "empty value, as in --runs-with '', removes a setting.",
     "example-group-edit": "hbctl group edit web --prefer node2 --failback manual\n"
@@ -36,6 +36,9 @@ MESSAGES: dict[str, str] = {
     "group-option-unfenced-disk": "Unfenced disk",
     "help-group-unfenced-disk": "whether a pair without fencing waits for proof that the lost node of an exclusive "
     "group is off, or accepts a takeover after a timeout, which can corrupt the group's data",
+    "group-option-local-data": "Local data",
+    "help-group-local-data": "whether a known database must have its data on the group's storage, or may use that of "
+    "each node, as one that replicates itself does",
     "storage-needs-position": "At the end of the group, this storage would start after {service} and stop before it. "
     "Add `--after {after}` to start it earlier, or `--after {last}` if no service of the group uses it.",
     "group-option-guard": "Guard",
@@ -61,6 +64,8 @@ MESSAGES: dict[str, str] = {
     "group-effect-guard-off": "waits for the address to expire",
     "group-effect-unfenced-disk-refuse": "a pair waits for proof",
     "group-effect-unfenced-disk-accept": "timed takeover; may corrupt data",
+    "group-effect-local-data-refuse": "a database needs storage",
+    "group-effect-local-data-accept": "each node has its own data",
     "group-option-delay": "{option} delay",
     # Other options of `hbctl group`
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",

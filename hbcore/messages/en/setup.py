@@ -31,6 +31,8 @@ MESSAGES: dict[str, str] = {
     "stopped.",
     # usage
     "setup-too-few": "A cluster needs at least two nodes besides witnesses: hbctl cluster setup NODE1 NODE2.",
+    "setup-database": "a database without storage would leave its data behind at a move: set up the cluster without "
+    "it, and then add it with `hbctl group add`",
     "setup-no-group": "{option} needs a group. Define one with --address or --service.",
     "setup-no-socket": "This command reaches the nodes over SSH, so it does not accept --socket.",
     "setup-test-needs-wait": "--test-failover cannot be combined with --no-wait.",

@@ -120,16 +120,18 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     offered = node1.run(f"{sys.executable} -c '{LIST_USABLE_SERVICES}'").split()
     assert f"systemd:{unit}" in offered and "systemd:postgresql" not in offered
     refused = admin.run_json("cluster", "setup", "node1", "node2", "--service", "postgresql", "--yes", code=1)
-    assert unit in list_findings(refused)["unit-wrapper"]
+    assert unit in list_findings(refused)["unit-wrapper"] and "database-without-storage" in list_findings(refused)
     admin.run(*SETUP, "node1", "node2", "--yes")
     node1.run("mkdir -p /etc/ha.d/resource.d && ln -s /etc/init.d/postgresql /etc/ha.d/resource.d/")
     for spec in ("systemd:postgresql", "postgresql.service", "lsb:postgresql", "postgresql"):
-        for findings in run_hbctl(node1, f"group add {NET}.102 {spec}", code=1)["findings"].values():
+        for findings in run_hbctl(node1, f"group add {NET}.102 {spec} --local-data accept", code=1)[
+            "findings"
+        ].values():
             assert [finding["code"] for finding in findings if finding["severity"] == "error"] == ["unit-wrapper"]
 
     pid = read_pid(node1, unit)
     assert pid and read_pid(node2, unit)
-    run_hbctl(node1, f"group add {NET}.102 systemd:{unit} --name pg --prefer node1")
+    run_hbctl(node1, f"group add {NET}.102 systemd:{unit} --name pg --prefer node1 --local-data accept")
     assert [read_pid(server, unit) for server in servers] == [pid, 0]
     assert f"{NET}.102/" in node1.run("ip address")
 

@@ -119,31 +119,34 @@ def test_helper_process_of_an_exclusive_group_is_killed_unless_its_unit_forbids_
     node2.run("pgrep -xf 'sleep 999'")
 
 
-def test_unit_without_a_process_is_a_risk_until_it_has_a_health_check(servers: list[Container]) -> None:
+def test_unit_without_a_process_is_refused_or_a_risk_until_it_has_a_health_check(servers: list[Container]) -> None:
     node1, _ = servers
 
     def list_affected(server: Container) -> list[str]:
         risks = json.loads(server.run("hbctl risk list --json"))
         return [group for risk in risks if risk["name"] == "no-status" for group in risk["groups"]]
 
-    def has_warning(command: str) -> bool:
-        return '"unit-no-status"' in node1.run(f"hbctl {command} --json")
+    def is_refused(command: str) -> bool:
+        result = node1.execute(f"hbctl {command} --json")
+        assert ('"unit-no-status"' in result.stdout) is bool(result.returncode), result
+        return bool(result.returncode)
 
     for server in servers:
         server.path("/usr/lib/systemd/system/detached.service").write_text(DETACHED_UNIT)
-    assert not has_warning("group add systemd:db systemd:legacy --name other --yes")
-    assert has_warning(f"group add {VIP} systemd:detached --name main --yes") and has_warning("config check")
+    assert not is_refused("group add systemd:db systemd:legacy --name other --yes")
+    add = f"group add {VIP} systemd:detached --name main --yes"
+    assert is_refused(add) and not is_refused(f"{add} --policy detached:monitor_interval=never")
     until(lambda: all(list_affected(server) == [VIP] for server in servers), 30, 1)
     node1.run("hbctl resource check detached --group main --run 'test -e /run/detached' --yes")
     until(lambda: not any(map(list_affected, servers)), 30, 1)
-    assert not has_warning("config check")
+    assert not is_refused("config check")
 
 
 def test_masked_unit_does_not_run_on_two_nodes(servers: list[Container]) -> None:
     node1, node2 = servers
     for server in servers:
         server.path("/usr/lib/systemd/system/detached.service").write_text(DETACHED_UNIT)
-    add_group(node1, "apache2 systemd:detached")
+    add_group(node1, "apache2 systemd:detached --resource-check detached run=true")
     node1.run("systemctl mask apache2; hbctl group move main node2 --yes")
     assert node1.execute("pgrep apache2").returncode == 1
     node1.run("systemctl unmask apache2")

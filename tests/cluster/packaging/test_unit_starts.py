@@ -58,6 +58,7 @@ printf '[mariadbd]\nplugin-dir=/var/lib/mysql\nplugin-load=stall.so\n' >/etc/mys
 pg_createcluster "$(ls /usr/lib/postgresql)" stalled -d /var/lib/stalled -- --no-sync
 runuser -u postgres mkfifo /var/lib/stalled/backup_label
 """
+COMPOSE = "systemd:compose --resource-check compose systemd=container"
 INSTALL_COMPOSE = """
 cat >/etc/systemd/system/compose.service <<'EOF'
 [Service]
@@ -151,12 +152,13 @@ def test_stop_ends_the_start_of_stock_databases_and_of_a_oneshot_unit(servers: l
     programs = {
         "systemd:mariadb": "mariadbd",
         f"systemd:postgresql@{version}-stalled": "postgres",
-        "systemd:compose": "tail",
+        COMPOSE: "tail",
         "mariadb": "mariadbd",  # the init script
     }
     for resource, program in programs.items():
         find_process = partial(node1.run, f"pgrep -x {program}", check=False)
-        node1.run(f"hbctl group add {VIP} {resource} --name main --exclusive true --prefer node1 --yes --no-wait")
+        options = "--name main --exclusive true --local-data accept --prefer node1 --yes --no-wait"
+        node1.run(f"hbctl group add {VIP} {resource} {options}")
         until(find_process, TIMEOUT_S, 1)
         node1.run("hbctl group stop main --yes")
         assert not find_process(), resource
@@ -171,7 +173,7 @@ def test_stop_fails_while_a_oneshot_unit_keeps_starting(servers: list[Container]
     for server in servers:
         server.run(INSTALL_COMPOSE)
     node1.run("touch /run/slow")
-    node1.run(f"hbctl group add {VIP} systemd:compose --name main --exclusive true --prefer node1 --yes --no-wait")
+    node1.run(f"hbctl group add {VIP} {COMPOSE} --name main --exclusive true --prefer node1 --yes --no-wait")
     until(lambda: node1.run("pgrep -x tail", check=False), TIMEOUT_S, 1)
     node1.run("hbctl group move main node2 --yes --no-wait")
     until(lambda: "stop-failed" in node1.run("hbctl events --json"), TIMEOUT_S, 3)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 import shutil
 import subprocess
 import sys
+import time
 from functools import partial
 from pathlib import Path
 
@@ -27,6 +29,21 @@ MARIADB = f"env MYSQL_PWD={PASSWORD} mariadb --skip-column-names -h {VIP} -u app
 INSERT = "INSERT INTO ledger VALUES ($record)"
 SELECT = "SELECT * FROM ledger"
 PATRONICTL = "patronictl -c /etc/patroni/config.yml"
+READ_POSTMASTER = "head -n 1 /var/lib/postgresql/15/main/postmaster.pid"
+# A small database recovers in a moment, so this cannot afford to start a process for each look.
+PAUSE_RECOVERY = f"""
+import contextlib, os, pathlib, signal, subprocess
+postmaster = int(subprocess.getoutput({READ_POSTMASTER!r}))
+def find(title):
+    while True:
+        for pid in pathlib.Path(f"/proc/{{postmaster}}/task/{{postmaster}}/children").read_text().split():
+            with contextlib.suppress(OSError):
+                if title in pathlib.Path(f"/proc/{{pid}}/cmdline").read_bytes():
+                    return int(pid)
+signal.alarm(30)
+os.kill(find(b"walwriter"), signal.SIGKILL)
+os.kill(find(b"startup"), signal.SIGSTOP)
+"""
 
 
 def create_writer(cluster: RecipeCluster, sql_command: str, outage_limit_s: float = 30) -> Writer:
@@ -55,6 +72,34 @@ def wait_patroni(node: Container) -> None:
     until(lambda: find_patroni_roles(node) == {"Leader", "Sync Standby", "Replica"}, WAIT_S, 2)
 
 
+def check_slow_recovery(cluster: RecipeCluster, writer: Writer) -> None:
+    """Kill one process of PostgreSQL, and pause the recovery that follows for much longer than its check's `fall`."""
+    node1 = cluster.nodes["node1"]
+    postmaster = node1.run(READ_POSTMASTER)
+
+    def pause_recovery() -> None:
+        node1.run(f"python3 -c {shlex.quote(PAUSE_RECOVERY)}")
+        until(lambda: "resource-recovering" in node1.run("hbctl events --json"), WAIT_S, 1)
+        time.sleep(10)
+        assert "starting" in node1.run("hbctl status", check=False)
+        node1.run("pkill -CONT -x postgres")
+
+    assert writer.check_fault("a slow recovery", pause_recovery) is node1
+    cluster.wait_healthy()
+    assert node1.run(READ_POSTMASTER) == postmaster
+
+
+def check_hang(cluster: RecipeCluster, unit: str) -> None:
+    """Freeze PostgreSQL, so that its stop hangs too. The standby shows when it will be killed."""
+    node1, node2 = cluster.nodes.values()
+    # systemd follows each of its signals with SIGCONT, but its stop begins with pg_ctl, which does not.
+    node1.run(f"systemctl kill -s STOP {unit}")
+    until(lambda: "it is killed in" in node2.run("hbctl status", check=False), 90, 2)
+    until(lambda: node1.execute("pg_isready").returncode == 0, 60, 2)
+    cluster.wait_healthy()
+    assert "stop-failed" not in node1.run("hbctl events --json")
+
+
 @pytest.mark.parametrize(
     ("page", "unit", "sql_command"),
     [("postgresql.md", "postgresql@15-main", f"{PSQL} -U app -c"), ("mariadb.md", "mariadb", MARIADB)],
@@ -68,7 +113,13 @@ def test_database_on_a_shared_disk_loses_no_row(
     with attach_disk(cluster), create_fenced_pair(cluster) as rack:
         cluster.run_section(page, "Set it up")
         assert "saved" in cluster.run_section(page, "Test it").split()
-        check_failovers(cluster, rack, create_writer(cluster, sql_command), "db", unit)
+        writer = create_writer(cluster, sql_command)
+        if page == "postgresql.md":
+            move_mount = "hbctl resource edit Filesystem directory=/srv --dry-run --json"
+            assert "database-outside-storage" in cluster.nodes["node1"].run(move_mount, check=False)
+            check_slow_recovery(cluster, writer)
+            check_hang(cluster, unit)
+        check_failovers(cluster, rack, writer, "db", unit)
 
 
 @pytest.mark.needs("linux.uml", "cc")

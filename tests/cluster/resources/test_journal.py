@@ -39,7 +39,8 @@ def test_journal_is_followed_to_the_node_that_takes_over(admin: Workstation) -> 
     for server in servers:
         server.run(INSTALL_UNIT)
     admin.run("cluster", "setup", "--profile", "vm", "node1", "node2", "--yes")
-    node1.run(f"hbctl group add {NET}.101 systemd:queue --name jobs --prefer node1 --yes")
+    queue = "systemd:queue --policy queue:monitor_interval=never"
+    node1.run(f"hbctl group add {NET}.101 {queue} --name jobs --prefer node1 --yes")
 
     def read_logs() -> Any:
         return json.loads(node2.run("hbctl resource logs queue --json", check=False))

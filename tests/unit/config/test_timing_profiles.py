@@ -192,7 +192,7 @@ def parse_time(word: str) -> int:
 
 # -- the guard ------------------------------------------------------------------------------------------------------
 
-MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 mysql\nnode1 named\n"  # non-exclusive, exclusive, no address
+MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 db\nnode1 named\n"  # non-exclusive, exclusive, no address
 
 
 def guard_modes(yaml: str, groups: str = MIXED) -> list[GuardMode]:

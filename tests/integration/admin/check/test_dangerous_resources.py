@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check import mounts
+from hbcore.admin.check import mounts, volumes
 from hbcore.agents import metadata, ocf
 from hbcore.config.load import load_config
 from tests.support.config.invalid_configs import BASE, write_config
@@ -74,9 +74,15 @@ def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Pat
 @pytest.mark.parametrize(
     ("resource", "told"),
     [
-        ("ocf:heartbeat:mysql::user=me#you::datadir=/srv/x", "::user=me#you::datadir=/srv/x is truncated"),
-        ("ocf:heartbeat:mysql::datadri=/srv/x", "did you mean datadir"),
-        ("ocf:heartbeat:mysql::frobnicate=1", "warning: mysql does not declare parameter frobnicate"),
+        (
+            "Filesystem::/dev/null::/srv::ext4 ocf:heartbeat:mysql::user=me#you::datadir=/srv/x",
+            "::user=me#you::datadir=/srv/x is truncated",
+        ),
+        ("Filesystem::/dev/null::/srv::ext4 ocf:heartbeat:mysql::datadri=/srv/x", "did you mean datadir"),
+        (
+            "Filesystem::/dev/null::/srv::ext4 ocf:heartbeat:mysql::frobnicate=1",
+            "warning: mysql does not declare parameter frobnicate",
+        ),
         ("ocf:heartbeat:Filesystem::device=/dev/null", "Filesystem requires parameter directory"),
         ("ocf:heartbeat:Filesystem::device=/dev/null::directory=/srv", ""),
         ("ocf:heartbeat:dummypy::frobnicate=1", ""),  # generates its metadata at run time
@@ -147,11 +153,11 @@ def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("groups", "grep", "is_refused"),
     [
-        ("drbd1, drbd10", "grep", True),
-        ("drbd1, drbd10", "grep -w", False),
-        ("drbd1, drbd10", "grep -x", False),
-        ("drbd1 drbd10", "grep", False),
-        ("drbd10 drbd1", "grep", True),
+        ("nbd1, nbd10", "grep", True),
+        ("nbd1, nbd10", "grep -w", False),
+        ("nbd1, nbd10", "grep -x", False),
+        ("nbd1 nbd10", "grep", False),
+        ("nbd10 nbd1", "grep", True),
         ("my-vg/db, dm-99", "grep -w", True),
         ("sdzz1", "grep", True),
         ("disk/by-label/db, disk/by-label/db2", "grep", False),
@@ -274,7 +280,15 @@ def test_one_run_reports_both_syntax_and_host_errors(tmp_path: Path) -> None:
         ("Filesystem::/dev/dm-7::/a", "", True),
         ("systemd:a.mount", "", True),
         ("Filesystem::/dev/dm-7::/a", "disk_claim: off", False),
-        ("LVM::vg Filesystem::/dev/dm-7::/a", "", False),
+        ("LVM::v-g Filesystem::/dev/dm-7::/a", "", False),
+        ("LVM::other Filesystem::/dev/dm-7::/a", "", True),
+        ("open-iscsi Filesystem::/dev/dm-7::/a", "", True),
+        ("open-iscsi Filesystem::/dev/absent/data::/a", "", True),
+        ("open-iscsi LVM::absent Filesystem::/dev/absent/data::/a", "", False),
+        ("open-iscsi Filesystem::/dev/md/data::/a", "", False),
+        ("ocf:heartbeat:crypt::encrypted_dev=/dev/dm-7 Filesystem::/dev/mapper/closed::/a", "", True),
+        ("Filesystem::/dev/dm-9::/a", "", True),
+        ("LVM::v-g crypt Filesystem::/dev/dm-9::/a", "", False),
         ("Filesystem::/dev/dm-8::/a", "", False),
     ],
 )
@@ -282,8 +296,11 @@ def test_logical_volume_needs_a_resource_that_activates_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, resources: str, options: str, is_refused: bool
 ) -> None:
     monkeypatch.setattr("hbcore.host.services.read_unit_files", lambda _: "What=/dev/dm-7")
-    for name, uuid in (("dm-7", "LVM-1"), ("dm-8", "mpath-1")):
+    for name, uuid in (("dm-7", "LVM-1"), ("dm-8", "mpath-1"), ("dm-9", "CRYPT-1")):
         (tmp_path / f"sys/class/block/{name}/dm").mkdir(parents=True)
         (tmp_path / f"sys/class/block/{name}/dm/uuid").write_text(uuid)
+    (tmp_path / "sys/class/block/dm-7/dm/name").write_text("v--g-data\n")
+    (tmp_path / "sys/class/block/dm-9/slaves").mkdir()
+    (tmp_path / "sys/class/block/dm-9/slaves/dm-7").symlink_to("../../dm-7")
     config = parse_valid("", f"groups: {{10.0.0.1: {{{options}}}}}\n", f"node1 10.0.0.1 {resources}\n")
-    assert bool(mounts.find_unmanaged_volumes(config, "node1", tmp_path)) is is_refused
+    assert bool(volumes.find_unmanaged_volumes(config, "node1", tmp_path)) is is_refused

@@ -37,7 +37,10 @@ from tests.support.config.invalid_configs import BASE, write_config
     ],
 )
 def test_only_a_resource_that_needs_promotion_is_rejected(resource: str, code: str, tmp_path: Path) -> None:
-    files = {**BASE, "haresources": f"node1 192.168.100.100/24 ocf:heartbeat:{resource}\n"}
+    files = {
+        **BASE,
+        "haresources": f"node1 192.168.100.100/24 Filesystem::/dev/null::/srv::ext4 ocf:heartbeat:{resource}\n",
+    }
     result = run_preflight(write_config(tmp_path / "ha.d", files))
     assert [problem.code for problem in result.problems if "promotable" in problem.code] == ([code] if code else [])
     assert (result.config is None) == bool(code)

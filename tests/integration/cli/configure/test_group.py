@@ -113,7 +113,13 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_password_is_stored_in_a_private_file_and_survives_other_edits(place: Path) -> None:
-    argv = ["group", "add", "192.168.100.110", f"{SHOP[2]}::test_passwd=-::additional_parameters=-a -b"]
+    argv = [
+        "group",
+        "add",
+        "192.168.100.110",
+        f"{SHOP[2]}::test_passwd=-::additional_parameters=-a -b",
+        "--local-data=accept",
+    ]
     added = run_module("hbcore.cli.hbctl", [*argv, "--config", str(place)], stdin="hunter2\n")
     assert added.returncode == 0, added
     (secret,) = place.glob("secrets/[!.]*")
@@ -291,7 +297,9 @@ def test_manual_edit_during_an_interrupted_commit_is_preserved(place: Path) -> N
 def test_added_address_follows_the_resource_that_identifies_the_group(place: Path) -> None:
     """In front of it, the address would rename the group and thereby restart it."""
     hbctl_ok(place, "group", "add", "systemd:apache2", "--prefer", "node1")
-    hbctl_ok(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
+    hbctl_ok(
+        place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb", "--local-data", "accept"
+    )
     assert read_files(place)["haresources"].endswith("node1 systemd:apache2 10.0.0.5 systemd:mariadb\n")
 
 

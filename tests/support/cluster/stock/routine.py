@@ -177,7 +177,6 @@ def upgrade_postgresql(c: StockCluster) -> None:
     for service in (service for service in c.services if service.name == "postgresql"):
         version = service.unit.removeprefix("postgresql@").removesuffix("-main")
         new = replace(service, unit=f"postgresql@{version}-new")
-        c.hbctl(f"resource check {service.unit} --run pg_isready --user postgres --yes")
         with _expect_no_start(c, service):
             _upgrade_as_documented(c, service, version)
             c.assert_served(service, c.node1)

@@ -128,7 +128,6 @@ def test_host_problems_are_reported(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("resources", "codes"),
     [
-        ("Filesystem::/dev/drbd0::/srv/data::ext4 drbddisk::r0", ["mount-not-promoted"]),
         ("drbddisk::r0 Filesystem::/dev/drbd1::/srv/data::ext4", ["mount-other"]),
         ("drbddisk::r0 Filesystem::/dev/drbd/by-res/r1/0::/srv/data::ext4", ["mount-other"]),
         ("drbddisk::r0 Filesystem::/dev/drbd/by-res/r0/0::/srv/data::ext4", []),

@@ -8,7 +8,7 @@ from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MANUAL_TAKEOVER, SECOND
 from tests.support.config.profiles import config_errors, parse_valid
 
 
-def parse_policies(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[ResourcePolicy]:
+def parse_policies(yaml: str, groups: str = "node1 10.0.0.1 httpd database\n") -> list[ResourcePolicy]:
     (group,) = parse_valid("", yaml, groups).groups
     return [r.policy for r in group.resources if r.address is None]
 
@@ -18,19 +18,19 @@ def yaml_with_policy(policy: str) -> str:
 
 
 def test_policy_applies_to_its_resource_and_others_keep_defaults() -> None:
-    httpd, mysql = parse_policies(
+    httpd, database = parse_policies(
         yaml_with_policy(
             "{monitor_interval: 30, stop_timeout: 120, monitor_timeout: 500ms, restarts: 0, "
             "failure_timeout: 3600, on_fail: move}"
         )
     )
     assert httpd == ResourcePolicy(30 * SECOND, 60 * SECOND, 120 * SECOND, SECOND // 2, 0, 3600 * SECOND, OnFail.MOVE)
-    assert mysql == DEFAULT_RESOURCE_POLICY
+    assert database == DEFAULT_RESOURCE_POLICY
 
 
 def test_only_services_of_exclusive_groups_get_the_long_start_timeout() -> None:
-    yaml = "groups:\n  10.0.0.1:\n    resources: {mysql: {stop_timeout: 5}, app: {start_timeout: 60}}\n"
-    policies = parse_policies(yaml, "node1 10.0.0.1 LVM::vg Filesystem::/dev/vg/db::/srv::ext4 mysql httpd app\n")
+    yaml = "groups:\n  10.0.0.1:\n    resources: {database: {stop_timeout: 5}, app: {start_timeout: 60}}\n"
+    policies = parse_policies(yaml, "node1 10.0.0.1 LVM::vg Filesystem::/dev/vg/db::/srv::ext4 database httpd app\n")
     assert [policy.start_ns // SECOND for policy in policies] == [60, 60, 900, 900, 60]
 
 
@@ -45,14 +45,14 @@ def test_monitor_never_disables_monitoring() -> None:
 
 def test_group_entry_with_only_a_resource_policy_is_accepted() -> None:
     assert (
-        parse_policies("groups:\n  10.0.0.1:\n    resources: {mysql: {start_timeout: 300}}\n")[1].start_ns
+        parse_policies("groups:\n  10.0.0.1:\n    resources: {database: {start_timeout: 300}}\n")[1].start_ns
         == 300 * SECOND
     )
 
 
 def test_only_a_non_default_policy_changes_the_group_digest() -> None:
     def digest(yaml: str) -> int:
-        (group,) = parse_valid("", yaml, "node1 10.0.0.1 httpd mysql\n").groups
+        (group,) = parse_valid("", yaml, "node1 10.0.0.1 httpd database\n").groups
         return group.digest()
 
     plain = digest("groups:\n  10.0.0.1: {exclusive: false}\n")
@@ -79,7 +79,7 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
     ],
 )
 def test_invalid_policy_is_reported_with_its_line_number(care: str, words: str) -> None:
-    (text,) = config_errors("", yaml_with_policy(care), "node1 10.0.0.1 httpd mysql\n")
+    (text,) = config_errors("", yaml_with_policy(care), "node1 10.0.0.1 httpd database\n")
     assert text.startswith("hbcore.yaml:6: ") and words in text and "{" not in text, text
 
 
