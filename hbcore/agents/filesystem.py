@@ -1,26 +1,34 @@
-"""Make the stop of the stock Filesystem agent free its mount point, whatever is mounted there.
+"""Run `mount_helper` in place of the stock Filesystem agent (docs/decisions/0060).
 
-Up to resource-agents 4.14, the agent unmounts any device that it finds on its directory. From 4.15 on, it succeeds and
-does nothing unless the configured name leads to that device (docs/decisions/0060). A forgotten backup would then block
-every start on the node, and a disk that was renamed while mounted would fail its stop, for which the node is fenced.
+The stock agent still declares and validates the parameters, so a resource means the same after a migration to
+Pacemaker. This module is separate from the helper so that the daemon does not load that.
 """
 
 from __future__ import annotations
 
-import re
+import os
+from collections.abc import Mapping
+from pathlib import Path
 
-from msgspec.structs import replace
-
-from hbcore.agents.exit_status import AgentClass
+from hbcore import python_argv
+from hbcore.agents import ocf
 from hbcore.agents.lookup import ResolvedAgent
+from hbcore.agents.script import ScriptRun
 
-# The owner of a FUSE mount chooses its name, and the agent expands the parameter in a shell.
-_PLAIN_SOURCE = re.compile(r"[\w/][\w/.:@+-]*", re.ASCII)
+AGENT = f"{ocf.DEFAULT_PROVIDER}:Filesystem"
+_STOCK_FUNCTION = b"\nFilesystem_stop()"  # in every version of resource-agents
 
 
-def aim_at_mount(agent: ResolvedAgent, source: str) -> ResolvedAgent | None:
-    """Return the agent with the mount's source as its device, or None if that could not change what its stop does."""
-    device = f"device={source}"
-    if agent.kind is not AgentClass.OCF or device in agent.args or not _PLAIN_SOURCE.fullmatch(source):
-        return None
-    return replace(agent, args=(*(arg for arg in agent.args if not arg.startswith("device=")), device))
+def is_stock_agent(agent: ResolvedAgent) -> bool:
+    """True for the Filesystem agent of resource-agents, but not for another one in its place, as in the demo."""
+    try:
+        return agent.name == AGENT and _STOCK_FUNCTION in agent.path.read_bytes()
+    except OSError:
+        return True  # the helper does not need the file
+
+
+def prepare_run(agent: ResolvedAgent, operation: str, env: Mapping[str, str]) -> ScriptRun:
+    """Return the call of the helper, given the environment that the agent would get."""
+    python, *args = python_argv("hbcore.agents.mount_helper", str(agent.path))
+    search_path = {name: os.environ[name] for name in ("PYTHONPATH",) if name in os.environ}
+    return ScriptRun(Path(python), agent.kind, args, operation, {**env, **search_path})

@@ -161,15 +161,16 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
     path = find_script(resource.kind, paths.config_dir, paths.init_dir, paths.unit_dirs)
     if resource.kind == IPVSADM and (resource.args or not isinstance(path, Path)):
         return _find_ipvsadm_file(resource, paths)
-    if isinstance(path, Path):
+    wrapped = ocf.resolve_wrapper(resource.kind, resource.args)
+    if isinstance(path, Path) and not (wrapped and ocf.is_filesystem_wrapper(path)):
         kind = AgentClass.LSB if path.parent == paths.init_dir else AgentClass.HEARTBEAT
         return ResolvedAgent(kind, path, resource.args)
-    wrapped = ocf.resolve_wrapper(resource.kind, resource.args)
-    if path.code == "script-missing" and wrapped is not None:
+    if wrapped is not None and (isinstance(path, Path) or path.code == "script-missing"):
         file, code = ocf.find(wrapped[0], paths.ocf_root)
         if code:
             return MissingAgent(code, resource.kind, str(file))
         return ResolvedAgent(AgentClass.OCF, file, wrapped[1], wrapped[0])
+    assert isinstance(path, MissingAgent)
     return path
 
 

@@ -6,7 +6,9 @@ codes are interpreted by `exit_status`.
 
 from __future__ import annotations
 
+import hashlib
 import os
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -23,6 +25,7 @@ ACTIONS = {
     "meta-data": "meta-data",
     "validate-all": "validate-all",
 }
+_FILESYSTEM_WRAPPER_DIGEST = "d879f30b352b15cb6ecc84813d7e862bcdda56daa8ce782ddd343bc6fab620cb"  # 3.0.6
 
 # Parameters that agents of resource-agents 4.12 declare as required but do not need: the agent has a default or, for
 # `fstype`, mount detects the value.
@@ -51,6 +54,17 @@ def resolve_wrapper(kind: str, args: Sequence[str]) -> tuple[str, tuple[str, ...
     if names is None or len(args) > len(names):
         return None
     return f"{DEFAULT_PROVIDER}:{kind}", tuple(f"{name}={value}" for name, value in zip(names, args, strict=False))
+
+
+def is_filesystem_wrapper(path: Path) -> bool:
+    """True for heartbeat's own Filesystem script, which only calls the stock agent. An edited one is the user's."""
+    if path.name != "Filesystem":
+        return False
+    try:
+        code = re.sub(rb"(?m)^(#.*|\. \S+/hto-mapfuncs)$", b"", path.read_bytes())  # distributions differ in these
+    except OSError:
+        return False
+    return hashlib.sha256(b" ".join(code.split())).hexdigest() == _FILESYSTEM_WRAPPER_DIGEST
 
 
 def find(agent: str, root: Path = DEFAULT_ROOT) -> tuple[Path, str]:

@@ -132,8 +132,6 @@ class ResourceRunner:
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
         prepare_unit_start: Callable[[], Awaitable[None]] | None = None,
-        is_unmounted: Callable[[Resource], Awaitable[bool]] | None = None,
-        find_leftover_mount: Callable[[Resource], Awaitable[str]] | None = None,
         has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
@@ -153,14 +151,10 @@ class ResourceRunner:
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
             prepare_unit_start: Is awaited before the start of a unit or an init script.
-            is_unmounted: Returns True for a Filesystem resource that is certainly not mounted.
-            find_leftover_mount: Returns the source of what is mounted on a Filesystem resource's directory, or "".
             has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
         self._has_systemd = has_systemd
         self._prepare_unit_start = prepare_unit_start
-        self._is_unmounted = is_unmounted
-        self._find_leftover_mount = find_leftover_mount
         self._run_director = run_director
         self._find_full_disks = find_full_disks
         self.run_drbd = run_drbd
@@ -515,14 +509,7 @@ class ResourceRunner:
                 if operation == "status":
                     outcome = await self._probe_without_secrets(agent, request)
                 return (outcome, "secret-file-unusable", args), None
-        if operation == "stop" and (unmounted := await self._confirm_unmounted(request)):
-            return unmounted, None
         result = await self._execute_script(agent, request, **variables)
-        if operation == "stop" and result.outcome is OperationOutcome.OK:
-            result = await self._unmount_leftover(agent, request) or result
-        claims_to_run = operation != "stop" and result.outcome in (OperationOutcome.OK, *RUNNING_OUTCOMES)
-        if claims_to_run and (unmounted := await self._confirm_unmounted(request)):
-            return unmounted, result
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
         unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
         if unit and not resource.args and await self._get_systemd().is_active(unit, timeout_s):
@@ -531,33 +518,9 @@ class ResourceRunner:
         if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
             return survivors, result
         details = await self._summarize_script(result, operation)
-        message = _describe_result(result, agent.path, operation, request.timeout_ns, details or "-")
+        path = Path(agent.path.name) if filesystem.is_stock_agent(agent) else agent.path  # that file has not run
+        message = _describe_result(result, path, operation, request.timeout_ns, details or "-")
         return (result.outcome, *message), result
-
-    async def _confirm_unmounted(self, request: effects.RunOperation) -> OperationResult | None:
-        """Return the result of an operation on a file system that is certainly not mounted; otherwise None.
-
-        The Filesystem agent can take a bare directory for a mount, and its stop then kills every process that uses the
-        root file system (docs/decisions/0060). No earlier operation may still be running, because it could yet mount.
-        """
-        resource = request.resource
-        if resource.filesystem is None or self._is_unmounted is None or not await self._is_unmounted(resource):
-            return None
-        device, directory, _ = resource.filesystem
-        args = {"device": device, "directory": directory}
-        if request.operation == "start":
-            return OperationOutcome.FAILED, "disk-start-without-mount", args
-        outcome = OperationOutcome.OK if request.operation == "stop" else OperationOutcome.STOPPED
-        return outcome, "disk-not-mounted", args
-
-    async def _unmount_leftover(self, agent: ResolvedAgent, request: effects.RunOperation) -> ScriptResult | None:
-        """Repeat the stop of a file system for whatever it has left on the mount point. Return None if nothing."""
-        if self._find_leftover_mount is None or not (source := await self._find_leftover_mount(request.resource)):
-            return None
-        aimed = filesystem.aim_at_mount(agent, source)
-        if aimed is None or await self._confirm_unmounted(request):  # another user's link may lead there by now
-            return None
-        return await self._execute_script(aimed, request)
 
     async def _confirm_uninstalled_unit(self, request: effects.RunOperation) -> OperationResult | None:
         """Return the result of a status or stop if a unit without a file has stopped, as when its package is removed.
@@ -737,6 +700,8 @@ def prepare_run(
     ocf_env = ocf.build_environment(
         agent.name, resource.instance_name, args, timeout_ns, scratch_dir, paths.ocf_root, interval_ns
     )
+    if filesystem.is_stock_agent(agent):
+        return filesystem.prepare_run(agent, operation, {**env, **ocf_env})
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

@@ -39,7 +39,7 @@ from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.drivers import scsi_fencing
-from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims, find_leftover_mount
+from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
@@ -214,8 +214,6 @@ class DaemonLoop:
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
             prepare_unit_start=self._unit_gates.prepare_start,
-            is_unmounted=self._release_check.is_unmounted,
-            find_leftover_mount=find_leftover_mount,
             has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(

@@ -29,20 +29,8 @@ class MountEntry(Struct, frozen=True):
 
 def list_mounts(root: Path = ROOT, pid: str = "self") -> Iterator[MountEntry]:
     """Yield the mounts in proc_pid_mountinfo(5), without accessing them. A later one covers an earlier one."""
-    return _parse_mounts(read_text(root / f"proc/{pid}/mountinfo", MAX_MOUNTINFO_BYTES))
-
-
-def read_complete_mounts(root: Path = ROOT) -> list[MountEntry] | None:
-    """Like `list_mounts`, but return None if the table cannot be read to its end, and so proves no mount absent."""
-    text = read_text(root / "proc/self/mountinfo", MAX_MOUNTINFO_BYTES)
-    if not text or len(text.encode()) >= MAX_MOUNTINFO_BYTES:
-        return None
-    return list(_parse_mounts(text))
-
-
-def _parse_mounts(mountinfo: str) -> Iterator[MountEntry]:
     # With FUSE, any user can choose the names, so only the kernel's separators count, and no other whitespace.
-    for line in mountinfo.split("\n"):
+    for line in read_text(root / f"proc/{pid}/mountinfo", MAX_MOUNTINFO_BYTES).split("\n"):
         mount, _, filesystem = (part.split(" ") for part in line.partition(" - "))
         if len(mount) > 4 and len(filesystem) > 1:
             yield MountEntry(mount[4], filesystem[0], filesystem[1], mount[2], mount[3])

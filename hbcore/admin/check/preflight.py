@@ -130,7 +130,7 @@ def run_preflight(
     problems += program_problems
     if options.is_on_node(draft):
         _add_host_problems(problems, draft, options, is_valid=config is not None)
-        unsafe = (*mounts.find_confusable_devices(draft, scripts), *volumes.find_unmanaged_volumes(draft, local_node))
+        unsafe = volumes.find_unmanaged_volumes(draft, local_node)
         problems += _downgrade_errors(unsafe) if joining or committed else unsafe  # a boot may rename disks
     else:
         problems += mounts.find_mistyped_fstypes(draft)

@@ -203,7 +203,7 @@ def _run_script(
 def _find_other_device(device: str, directory: str) -> str:
     """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
 
-    The Filesystem agent of Debian 12 reports any mount on its directory as running.
+    A probe reports any mount on the directory as running.
     """
     directory = os.path.normpath(directory)
     if not is_network_share(device):  # resolving the mount point of a share may hang

@@ -2,7 +2,6 @@
 
 `ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
 another node. Neither opens it for a probe, and the engine learns nothing except that an operation has failed.
-`is_unmounted` overrules an agent that takes a bare directory for its file system.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -34,8 +33,7 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
-from hbcore.host.process.run import capture_output
-from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_complete_mounts, read_text
+from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_text
 from hbcore.host.services import read_unit_files
 from hbcore.host.storage import block_devices
 from hbcore.host.storage.block_devices import BlockDevice, ClaimResult, DiskClaim, find_block_device
@@ -126,10 +124,6 @@ class ReleaseCheck:
             if entry.state in (ResourcePhase.STOPPING, ResourcePhase.FAILED)
             and (disk := self._busy.get(entry.resource.instance_name))
         ]
-
-    async def is_unmounted(self, resource: Resource) -> bool:
-        """Like the function `is_unmounted`, with the device that was accepted for the resource."""
-        return await is_unmounted(resource, find_block_device(self._mounted.get(resource.instance_name, "")))
 
     def prepare(self, run: RunOperation) -> None:
         """Note what is mounted. Call this before an operation."""
@@ -287,60 +281,14 @@ class ReleaseCheck:
             (self._directory / resource.instance_name).unlink()
 
 
-async def is_unmounted(resource: Resource, accepted: BlockDevice | None = None) -> bool:
-    """True if a Filesystem resource is certainly not mounted on its directory. False if it may be, or is no such thing.
-
-    Every symbolic link is followed, because the agent may have mounted through it. If another user's link leads to a
-    foreign mount, that does not count: the stop would unmount whatever that user has chosen. The `accepted` device is
-    never foreign, wherever the configured name leads by now.
-    """
-    directory = find_mount_point(resource)
-    if resource.filesystem is None or not directory or _find_mount(directory) is not None:
-        return False
-    _, configured, _ = resource.filesystem
-    target = await _resolve_links(configured)
-    mounts = read_complete_mounts()
-    if not target or mounts is None:
-        return False
-    mount = _select_mount(mounts, target)
-    if mount is None:
-        return True
-    if accepted is not None and block_devices.is_mount_of(mount, accepted):
-        return False
-    is_redirected = resolve_trusted_links(configured) != target
-    return is_redirected and bool(_describe_wrong_mount(resource, mount))
-
-
-async def find_leftover_mount(resource: Resource) -> str:
-    """Return what is mounted where the directory of a Filesystem resource leads; "" if nothing is known to be."""
-    if resource.filesystem is None or not find_mount_point(resource):
-        return ""
-    _, configured, _ = resource.filesystem
-    mount = _find_mount(await _resolve_links(configured))
-    return "" if mount is None else mount.source
-
-
-async def _resolve_links(path: str) -> str:
-    """Return a path without symbolic links, or "" on failure. Another process does it, because a share may hang."""
-    output = await capture_output("realpath", "--canonicalize-missing", "--zero", "--", path)
-    return (output or b"").decode("utf-8", "replace").removesuffix("\0")
-
-
 def _find_mount(directory: str) -> MountEntry | None:
     """Return the topmost mount on a directory, or None."""
-    return _select_mount(list_mounts(), directory) if directory else None
-
-
-def _select_mount(mounts: Iterable[MountEntry], directory: str) -> MountEntry | None:
     escaped = re.sub(r"[ \t\n\\]", lambda match: f"\\{ord(match[0]):03o}", directory)  # see `MountEntry`
-    return {mount.directory: mount for mount in mounts}.get(escaped)
+    return {mount.directory: mount for mount in list_mounts()}.get(escaped) if directory else None
 
 
 def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
-    """Return a message if `mount` is certainly not the disk or share of a Filesystem resource; otherwise "".
-
-    Before resource-agents 4.15, the agent takes any mount on its directory for its own.
-    """
+    """Return a message if `mount` is certainly not the disk or share of a Filesystem resource; otherwise ""."""
     if mount is None or resource.filesystem is None:
         return ""
     name, directory, fstype = resource.filesystem
@@ -350,7 +298,9 @@ def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
     elif uses_loop or resolve_device(get_protected_device(resource)) is None:
         is_wrong = False
     else:
-        is_diskless = mount.fstype in (*SHARE_PORTS, "tmpfs")
+        # The owner of the bare directory can mount anything there with FUSE, under any name.
+        is_foreign_fuse = mount.fstype.partition(".")[0] == "fuse" and not fstype.startswith("fuse")
+        is_diskless = is_foreign_fuse or mount.fstype in (*SHARE_PORTS, "tmpfs")
         is_wrong = is_diskless or block_devices.is_on_other_disk(mount, to_device_path(name))
     return coded("disk-wrong-mount", device=name, directory=directory, other=mount.source) if is_wrong else ""
 

@@ -1,6 +1,6 @@
 """Verify that what is mounted on a resource's directory is that resource (docs/decisions/0060).
 
-systemd and the Filesystem agent of Debian 12 take any mount there for their own. A mistake here would stop a healthy
+systemd and `mount_helper` take any mount there for their own. A mistake here would stop a healthy
 service, so only a mount that hbcored has not made is compared, and every doubt leaves the agent's result.
 """
 

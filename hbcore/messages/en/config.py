@@ -671,15 +671,11 @@ HOST_CHECKS = {
     "systemctl mask --now multipathd.service multipathd.socket",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
-    "mount-point-link": "another user can replace a symbolic link in {directory}, and so redirect the mount. No gate "
-    "covers its target: use the real path, {target}",
+    "mount-point-link": "another user can replace a symbolic link in {directory}, so nothing is mounted through it: "
+    "use the real path, {target}",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: remove that line",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",
-    "disk-name-prefix": "when the Filesystem agent unmounts {device}, it also unmounts {directory} on {other}, "
-    "whose name begins the same way: rename a device, mount {other} later in the same group, or use a mount unit",
-    "disk-mounted-again": "when the Filesystem agent unmounts {directory}, it also unmounts {other}, which is on the "
-    "same disk: mount the disk once and its directories with the option `bind`, or use mount units",
     "database-without-storage": "{resource} has no storage, so a move would leave its data behind: put a Filesystem "
     "before it. If it replicates its data or needs none, set `local_data: accept` (`--local-data accept`)",
     "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "

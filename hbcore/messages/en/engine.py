@@ -695,9 +695,6 @@ MESSAGES: dict[str, str] = {
     "disk-ambiguous": "{device} matches several disks. Detach the clone, or name the disk by its path in "
     "/dev/disk/by-id",
     "disk-wrong-mount": "{other} is mounted on {directory} instead of {device}",
-    "disk-not-mounted": "{device} is not mounted on {directory}",
-    "disk-start-without-mount": "the agent reported success, but has not mounted {device} on {directory}. Run "
-    "`findmnt` to look for a mount with a misleading name",
     "disk-stale-mount": "{device} was mounted here while another node used it: {holder}. Unmount it, and check the "
     "file system",
     "disk-holder-mount": "it is mounted on {directory}",

@@ -1,6 +1,6 @@
 """The kernel enforces one mount: a stop must release the disk, and a standby claims it.
 
-The nodes run Debian's Filesystem agent, each on its own loop device. The kernel's view of those is the judge.
+The nodes run Filesystem resources, each on its own loop device. The kernel's view of those is the judge.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -38,13 +39,6 @@ DISK = f"/etc/ha.d/{DISK_LINK}"
 MOUNT = f"Filesystem::{DISK}::/srv/data::ext4"
 SHORT_STOP = "resources: {Filesystem: {stop_timeout: 5}}"
 OPEN_EXCLUSIVELY = f"python3 -c 'import os, time; os.open(\"{DISK}\", os.O_EXCL); time.sleep(300)'"
-# Unlike Debian 12's agent, this one leaves the other mounts of the device alone.
-UNMOUNT_SCRIPT = """#!/bin/sh
-case $4 in
-stop) umount "$2" ;;
-status) if mountpoint -q "$2"; then echo running; else echo stopped; fi ;;
-esac
-"""
 IN_USE = "alarm-disk-in-use"
 NOT_RELEASED = "alarm-disk-not-released"
 
@@ -262,7 +256,6 @@ def test_disk_with_several_mounts_moves_and_its_last_unmount_is_checked(tmp_path
 @pytest.mark.slow
 def test_second_mount_from_fstab_does_not_fail_the_stop(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, disk):
-        write_file(c.directory("node1", "config") / "resource.d/Filesystem", UNMOUNT_SCRIPT, 0o755)
         script = f"rm -f /etc/fstab && echo {DISK} /mnt ext4 defaults >/etc/fstab && mount /mnt"
         assert c.run("node1", "sh", "-c", script).code == 0
         run_hbctl(c, "group stop db")
@@ -366,23 +359,6 @@ def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp
 
 
 @pytest.mark.slow
-def test_start_that_has_mounted_nothing_fails_and_its_stop_kills_no_process(tmp_path: Path) -> None:
-    """The agent reads the name of the tmpfs, which stands for a user's FUSE mount, as another line of its table."""
-    with running_pair(tmp_path) as (c, disk):
-        run_hbctl(c, "group stop db")
-        pid = start_job(c, "node1", "env -C /srv sleep 300")
-        assert c.run("node1", "mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/x\nnone\t/srv/data\text4").code == 0
-        c.hbctl("node1", "group", "start", "db", "--yes")
-        wait_event(c, "node1", "start-failed")
-        c.wait_serving("node2")
-        c.kill("node1", "daemon")
-        until(lambda: is_claimed(c, "node1"), 60)
-        until(lambda: c.hbctl("node1", "group", "cleanup", "db", "--yes").code == 0, 60)
-        assert c.run("node1", "cat", f"/proc/{pid}/comm").out == "sleep\n"
-        assert (c.starts(), disk.mounted_on(), c.fence_count()) == (["node1", "node2"], ["node2"], 0)
-
-
-@pytest.mark.slow
 def test_mount_to_which_another_user_links_the_mount_point_is_left_alone(tmp_path: Path) -> None:
     with running_pair(tmp_path, f"Filesystem::{DISK}::/srv/app/data::ext4") as (c, _):
         script = """mount --mkdir -t tmpfs tmpfs /srv/other
@@ -397,12 +373,12 @@ def test_mount_to_which_another_user_links_the_mount_point_is_left_alone(tmp_pat
 
 
 @pytest.mark.slow
-def test_disk_behind_another_users_link_is_unmounted_after_its_name_has_moved(tmp_path: Path) -> None:
+def test_disk_behind_a_link_is_unmounted_after_its_name_has_moved(tmp_path: Path) -> None:
     (tmp_path / "restored").mkdir()
     mount = f"Filesystem::{DISK}::/srv/app/data::ext4"
     with SharedDisk(tmp_path / "restored", ["node1"]) as restored, running_pair(tmp_path, mount) as (c, disk):
         run_hbctl(c, "group stop db")
-        script = "rmdir /srv/app/data; mkdir /srv/real; chown nobody /srv/app; ln -s /srv/real /srv/app/data"
+        script = "rmdir /srv/app/data; mkdir /srv/real; ln -s /srv/real /srv/app/data"
         assert c.run("node1", "sh", "-ec", script).code == 0
         run_hbctl(c, "group start db")
         assert disk.mounted_on() == ["node1"]
@@ -449,6 +425,27 @@ def test_operation_fails_only_if_the_mount_is_certainly_another_device(
                 assert is_running(f"/dev/..{tmp_path}/link")
         finally:
             run("umount", str(data))
+
+
+def test_fuse_mount_with_the_name_of_the_disk_is_not_the_disk(tmp_path: Path) -> None:
+    engine = boot_both().nodes[0].engine
+    assert engine is not None
+    check = ReleaseCheck(engine.state, tmp_path / "mounted")
+    data = tmp_path / "data"
+    data.mkdir()
+    with SharedDisk(tmp_path, ["node1"]) as disk, open("/dev/fuse", "r+b", buffering=0) as fuse:
+        device = disk.devices["node1"]
+        options = f"fd={fuse.fileno()},rootmode=40000,user_id=65534,group_id=65534"
+        command = ["mount", "--internal-only", "-t", "fuse", "-o", options, device, str(data)]
+        subprocess.run(command, pass_fds=[fuse.fileno()], check=True)
+        try:
+            operation = RunOperation(
+                1, "web", Resource("data", "script", "Filesystem", (device, str(data))), "start", 0
+            )
+            result = asyncio.run(check.verify(operation, OperationFinished(1, OperationOutcome.OK)))
+        finally:
+            run("umount", "--no-canonicalize", str(data))
+    assert result.outcome is OperationOutcome.FAILED
 
 
 def test_another_path_to_a_disk_is_not_another_disk(tmp_path: Path) -> None:

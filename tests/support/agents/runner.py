@@ -7,7 +7,6 @@ from pathlib import Path
 
 from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.runner import OperationResult, ResourceRunner
-from hbcore.daemon.drivers.disks import find_leftover_mount, is_unmounted
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
@@ -42,8 +41,6 @@ class RunnerSandbox:
             format_message=format_message,
             run_director=run_director,
             secrets=SecretResolver(self.directory),
-            is_unmounted=is_unmounted,
-            find_leftover_mount=find_leftover_mount,
         )
 
     def add_script(self, kind: str, body: str, subdir: str = "resource.d") -> Resource:

@@ -109,7 +109,7 @@ def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> Non
 
 
 @pytest.mark.parametrize(("mode", "codes"), [(0o755, []), (0o777, ["mount-point-link"])])
-def test_mount_point_behind_another_users_link_is_reported(tmp_path: Path, mode: int, codes: list[str]) -> None:
+def test_mount_point_behind_another_users_link_is_refused(tmp_path: Path, mode: int, codes: list[str]) -> None:
     link = tmp_path / "app/data"
     link.parent.mkdir()
     link.parent.chmod(mode)
@@ -117,7 +117,7 @@ def test_mount_point_behind_another_users_link_is_reported(tmp_path: Path, mode:
     files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::/dev/sdz::{link}::ext4\n"}
     config = load_config(write_config(tmp_path / "ha.d", files)).config
     assert config is not None
-    assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == codes
+    assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab") if problem.is_refusal] == codes
 
 
 def test_other_device_on_the_mount_point_at_boot_is_reported(tmp_path: Path) -> None:
@@ -150,52 +150,12 @@ def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> 
     assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == ["disk-duplicate"]
 
 
-@pytest.mark.parametrize(
-    ("groups", "grep", "is_refused"),
-    [
-        ("nbd1, nbd10", "grep", True),
-        ("nbd1, nbd10", "grep -w", False),
-        ("nbd1, nbd10", "grep -x", False),
-        ("nbd1 nbd10", "grep", False),
-        ("nbd10 nbd1", "grep", True),
-        ("my-vg/db, dm-99", "grep -w", True),
-        ("sdzz1", "grep", True),
-        ("disk/by-label/db, disk/by-label/db2", "grep", False),
-    ],
-)
-def test_device_whose_stop_unmounts_another_is_refused(
-    tmp_path: Path, groups: str, grep: str, is_refused: bool
-) -> None:
-    files = {
-        "agent": f'list_mounts | {grep} "$mount_disk"',
-        "sys/class/block/dm-99/dm/name": "my--vg-db--log",
-        "proc/self/mountinfo": "2 1 8:10 / /home rw - ext4 /dev/sdzz10 rw",
-    }
-    for name, text in files.items():
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(text)
-    lines = [" ".join(f"Filesystem::/dev/{name}::/{name}" for name in group.split()) for group in groups.split(",")]
-    config = parse_valid("", "", "".join(f"node1 {line}\n" for line in lines))
-    problems = mounts.find_confusable_devices(config, {"Filesystem": tmp_path / "agent"}, tmp_path)
-    assert [problem.code for problem in problems] == (["disk-name-prefix"] if is_refused else [])
-
-
-@pytest.mark.parametrize(
-    ("first", "second", "is_refused"),
-    [
-        ("/dev/sdx::/a::btrfs::subvol=a mail", "/dev/sdx::/b::btrfs::subvol=b", True),
-        ("-Ldata::/a", "/dev/disk/by-label/data::/b", True),
-        ("/dev/sdx::/a", "/a/files::/b::none::rbind", True),
-        ("/dev/sdx::/a", "/a/files::/b::none::bind", False),
-        ("nas:/data::/a::nfs", "nas:/data::/b::nfs", False),
-        ("tmpfs::/a::tmpfs", "tmpfs::/b::tmpfs", False),
-    ],
-)
-def test_second_mount_of_a_disk_is_refused(tmp_path: Path, first: str, second: str, is_refused: bool) -> None:
-    (tmp_path / "agent").write_text('list_mounts | grep -w "$mount_disk"')
-    config = parse_valid("", "", f"node1 Filesystem::{first} Filesystem::{second} files\n")
-    problems = mounts.find_confusable_devices(config, {"Filesystem": tmp_path / "agent"}, tmp_path)
-    assert [problem.code for problem in problems] == (["disk-mounted-again"] if is_refused else [])
+@pytest.mark.parametrize(("inner", "code"), [("", "mount-point-duplicate"), ("/log", "mount-point-nested")])
+def test_mount_points_that_conflict_through_a_link_are_refused(tmp_path: Path, inner: str, code: str) -> None:
+    (tmp_path / "link").symlink_to(tmp_path / "data")
+    groups = f"node1 Filesystem::/dev/sdx::{tmp_path}/data\nnode1 Filesystem::/dev/sdy::{tmp_path}/link{inner}\n"
+    problems = mounts.find_problems(parse_valid("", "", groups), tmp_path / "fstab")
+    assert [problem.code for problem in problems if problem.is_refusal] == [code]
 
 
 def test_boot_mounted_disks_are_reported(tmp_path: Path) -> None:
