@@ -132,6 +132,7 @@ class ResourceRunner:
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
         prepare_unit_start: Callable[[], Awaitable[None]] | None = None,
+        announce_long_stop: Callable[[int], None] | None = None,
         has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
@@ -151,9 +152,11 @@ class ResourceRunner:
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
             prepare_unit_start: Is awaited before the start of a unit or an init script.
+            announce_long_stop: Is given the deadline of a stop that may outlast its `stop_timeout`.
             has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
         self._has_systemd = has_systemd
+        self._announce_long_stop = announce_long_stop
         self._prepare_unit_start = prepare_unit_start
         self._run_director = run_director
         self._find_full_disks = find_full_disks
@@ -204,7 +207,8 @@ class ResourceRunner:
             op_id: The ID to report in the result.
             resource: The resource to operate on.
             operation: "start", "stop" or "status".
-            timeout_ns: The time limit, which does not include waiting for earlier operations.
+            timeout_ns: The time limit, which does not include waiting for earlier operations. A stop without `due_ns`
+                gets the timeout of its unit if that is longer.
             not_after_ns: The latest time at which the operation may begin, or 0 for no limit.
             group: The name of the resource's group, for messages and `outputs`.
             interval_ns: See `ocf.build_environment`.
@@ -263,6 +267,8 @@ class ResourceRunner:
             stale_status.kill()
         async with self._locks.setdefault(resource.service_id, asyncio.Lock()):
             agent = await self._find_agent(resource, request.timeout_ns / 1e9)
+            if operation == "stop" and not request.due_ns:
+                request = await self._extend_planned_stop(agent, request)
             if operation == "start" and self._prepare_unit_start and find_unit_name(agent):
                 await self._prepare_unit_start()
             if request.not_after_ns and self._now_ns() > request.not_after_ns:
@@ -283,6 +289,18 @@ class ResourceRunner:
                 if operation == "stop" and result[1] in _INCOMPLETE_STOP_CODES:
                     result = await self._complete_stop(agent, request, deadline_ns) or result
         return self._finish_operation(request, requested_ns, result, script_result)
+
+    async def _extend_planned_stop(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
+    ) -> effects.RunOperation:
+        """Give a stop at least the time that its unit declares. The service may need that to save its data."""
+        unit = self._find_own_unit(agent, request)
+        timeout_ns = round(await self._get_systemd().read_stop_time(unit) * 1e9) if unit else 0
+        if timeout_ns <= request.timeout_ns:
+            return request
+        if self._announce_long_stop is not None:
+            self._announce_long_stop(self._now_ns() + timeout_ns)
+        return replace(request, timeout_ns=timeout_ns)
 
     async def run_addresses(
         self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]

@@ -23,6 +23,7 @@ from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME
+from hbcore.agents.metadata import INFINITE_TIMEOUT_S
 from hbcore.agents.ocf import ACTIONS
 from hbcore.agents.systemd_socket import SOCKET_PATH, run_request
 from hbcore.agents.unit_journal import QueryRunner, read_summary
@@ -42,6 +43,9 @@ HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
 PENDING_POLL_S = 0.2
 DEADLOCK_POLL_S = 1.0
+STOP_MARGIN_S = 10.0  # for systemd's own SIGKILL to take effect, so that a unit's timeout does not fail the stop
+STOP_QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
+USEC_INFINITY = 2**64 - 1
 KILL_REPEAT_S = 5.0  # leaves ExecStopPost= time to clean up
 INTERRUPT_GRACE_S = 3.0  # from SIGTERM to SIGKILL for an interrupted start; well within the default stop allowance
 TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
@@ -122,6 +126,26 @@ class SystemdDriver:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(f"# Written by hbcored.\n[Service]\nTimeoutStartSec={math.ceil(timeout_s)}\n")
                 await self._reload()
+
+    async def read_stop_time(self, unit: str) -> float:
+        """Return the seconds that systemd still allows a service for its stop; 0 if it has stopped, or that is unknown.
+
+        The time of a stop in progress counts from its current step, so a repeated stop does not wait all over again.
+        """
+        if not unit.endswith(".service"):
+            return 0
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(STOP_QUERY_TIMEOUT_S):
+                state = await self._read_property(unit, "ActiveState")
+                if state not in ("active", "reloading", "refreshing", "deactivating"):
+                    return 0
+                limit_us = int(await self._read_property(unit, "TimeoutStopUSec", "Service"))
+                limit_s = INFINITE_TIMEOUT_S if limit_us == USEC_INFINITY else limit_us / 1e6
+                if state == "deactivating":
+                    began_us = int(await self._read_property(unit, "StateChangeTimestampMonotonic"))
+                    limit_s -= time.monotonic() - began_us / 1e6
+                return max(limit_s + STOP_MARGIN_S, 0)
+        return 0
 
     async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
         """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.

@@ -71,7 +71,7 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.history.event_log import EventLog
 from hbcore.history.recorder import EngineRecorder
 from hbcore.history.store import HistoryStore
-from hbcore.host import clock
+from hbcore.host import clock, stop_deadline
 from hbcore.host.net import source_routes
 from hbcore.host.process import async_writer, instance_lock, realtime, threads
 from hbcore.host.process.run import capture_output
@@ -214,6 +214,7 @@ class DaemonLoop:
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
             prepare_unit_start=self._unit_gates.prepare_start,
+            announce_long_stop=lambda deadline_ns: stop_deadline.extend(self._runtime, deadline_ns),
             has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(

@@ -27,10 +27,11 @@ LINK_DIR = Path("/etc/systemd/system")  # `systemctl disable` deletes the aliase
 POSTGRESQL_CONFIG_DIR = Path("/etc/postgresql")
 MAX_START_CONF_BYTES = 1 << 16  # it has one word and a few comments
 _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
+_STOP_SETTINGS = ("Type", "ExecStop", "ExecStopPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
 _DEPENDENCIES = (*_REQUIREMENTS, "Wants", "WantedBy", "ConsistsOf", "Triggers", "After", "Requisite", "PartOf")
-_PROPERTIES = (*_STATES, *_START_COMMANDS, *_DEPENDENCIES, "ExecStop", "RemainAfterExit", "DropInPaths")
+_PROPERTIES = (*_STATES, *_START_COMMANDS, *_DEPENDENCIES, *_STOP_SETTINGS, "RemainAfterExit", "DropInPaths")
 _POSTGRESQL_INSTANCE = re.compile(r"postgresql@(?P<version>\d[\d.]*)-(?P<cluster>[\w.-]+)\.service")
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
@@ -48,6 +49,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
         remains_active: It stays active without a process, so its state does not reveal a failure. This is False for an
             init script, which has its own status action.
+        skips_cleanup: It is a oneshot service that only ExecStop= can undo, which systemd skips after a failed start.
         triggers: For a timer, path or socket, the units that it starts.
         after: The units that it is ordered after.
         pulls_in: The services that a request to start it starts too.
@@ -64,6 +66,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     is_enabled: bool
     is_wrapper: bool
     remains_active: bool
+    skips_cleanup: bool
     triggers: tuple[str, ...]
     after: tuple[str, ...]
     pulls_in: tuple[str, ...]
@@ -207,6 +210,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
     is_init_script = file_state == "generated" and name.endswith(".service")  # systemd-sysv-generator(8)
     is_wrapper = load_state == "loaded" and _runs_nothing(name, properties)
     pulls_in = tuple(_select_services(list_names("Wants", *_REQUIREMENTS)))
+    has_only_stop_command = bool(properties["ExecStop"]) and not properties["ExecStopPost"]
     return SystemdUnit(
         name=name,
         description=description,
@@ -216,6 +220,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
         is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in list_names("WantedBy")),
         is_wrapper=is_wrapper,
         remains_active=properties["RemainAfterExit"] == ["yes"] and not is_init_script,
+        skips_cleanup=properties["Type"] == ["oneshot"] and has_only_stop_command,
         triggers=list_names("Triggers"),
         after=list_names("After"),
         pulls_in=pulls_in,

@@ -36,7 +36,7 @@ from hbcore.engine.pulse.effects import (
 from hbcore.engine.pulse.leases import RenewalResults
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.engine.pulse.renumbering import renumber_state
-from hbcore.host import clock
+from hbcore.host import clock, stop_deadline
 from hbcore.host.netlink.routes import find_own_source
 from hbcore.host.process import realtime
 from hbcore.host.process.worker_thread import WorkerThread
@@ -323,7 +323,13 @@ class PulseLoop:
             self._daemon_seen_ns = now
             self._daemon.kill()
         if self._shutdown_ns and now - self._shutdown_ns > self._shutdown_timeout_ns:
-            self._finish(1)
+            # The limit begins again when the slowest unit has had its own timeout.
+            self._shutdown_ns = max(self._shutdown_ns, stop_deadline.read(self._settings.runtime_dir))
+            remaining_ns = self._shutdown_ns + self._shutdown_timeout_ns - now
+            if remaining_ns < 0:
+                self._finish(1)
+            else:
+                self._service_manager.extend_timeout(remaining_ns + SHUTDOWN_MARGIN_NS)
 
     # -- Hot restart ---------------------------------------------------------------------------------------------------
 

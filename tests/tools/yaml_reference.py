@@ -293,7 +293,8 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
         "start_timeout": "The timeout of the `start` operation. For a service in an exclusive group, the default is "
         f"{format_time(LONG_START_POLICY.start_ns)}, and it lasts until the first passed `check`; see "
         "[long starts](resources.md#long-starts)",
-        "stop_timeout": "The timeout of the `stop` operation",
+        "stop_timeout": "The timeout of the `stop` operation. A [planned stop](resources.md#planned-stops) also gets "
+        "its unit's timeout",
         "monitor_timeout": "The timeout of the `status` operation",
         "settle": "How long `status` may still say stopped after a successful `start`. After that, the start has "
         "failed",

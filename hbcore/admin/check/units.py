@@ -39,6 +39,8 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
             continue
         if group and not unit.is_wrapper and resource.is_monitored and hides_failure(unit, resource):
             findings.refuse(line, "unit-no-status", resource=resource.name)
+        if group and group.exclusive and not resource.policy.per_node and unit.skips_cleanup:
+            findings.refuse(line, "unit-oneshot-no-cleanup", unit=unit.name)
         if unit.instances:
             instances = ", ".join(map(format_unit_spec, unit.instances))
             findings.error(line, "unit-wrapper", resource=resource.name, unit=unit.name, instances=instances)

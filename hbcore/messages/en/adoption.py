@@ -10,6 +10,8 @@ MESSAGES = {
     "a unit of the group",
     "unit-no-status": "a failure of {resource} would not be noticed, because its unit stays active without a process. "
     "Give it a `check` (`--resource-check {resource} run=COMMAND`), or set `monitor_interval: never` if intended",
+    "unit-oneshot-no-cleanup": "if the start of {unit} fails halfway, systemd skips its ExecStop=, so it could run on "
+    "two nodes: run `systemctl edit {unit}` on each node, and repeat that command as ExecStopPost=-COMMAND",
     "unit-after-hbcored": "{unit} is ordered after hbcored, so a reboot could skip the stop of the groups. Remove "
     "hbcored.service and its alias heartbeat.service from the unit's After=, and run `systemctl daemon-reload`",
     "unit-helper-unbound": "{helper} could start on a standby, because PartOf= does not prevent that. Add "

@@ -42,7 +42,13 @@ esac
 EOF
 systemctl daemon-reload
 """
-DETACHED_UNIT = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=touch /run/detached\nExecStop=rm /run/detached"
+DETACHED_UNIT = """[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=touch /run/detached
+ExecStop=rm /run/detached
+ExecStopPost=rm -f /run/detached
+"""
 
 
 @pytest.fixture

@@ -6,6 +6,8 @@ from functools import partial
 
 import pytest
 
+from hbcore.host import clock
+from hbcore.model.config import SECOND
 from tests.support.cluster.containers import VIP, Container
 from tests.support.cluster.queries import until
 from tests.support.cluster.workstation import NEEDS_SERVERS, Workstation, admin
@@ -59,6 +61,7 @@ pg_createcluster "$(ls /usr/lib/postgresql)" stalled -d /var/lib/stalled -- --no
 runuser -u postgres mkfifo /var/lib/stalled/backup_label
 """
 COMPOSE = "systemd:compose --resource-check compose systemd=container"
+# Its ExecStopPost= is required but does nothing, so that the container ends only if the start was not interrupted.
 INSTALL_COMPOSE = """
 cat >/etc/systemd/system/compose.service <<'EOF'
 [Service]
@@ -66,6 +69,7 @@ Type=oneshot
 RemainAfterExit=yes
 ExecStart=sh -c 'systemd-run --unit container tail -f /dev/null; sleep 15; while test -e /run/slow; do sleep 1; done'
 ExecStop=systemctl stop container
+ExecStopPost=true
 EOF
 systemctl daemon-reload
 """
@@ -172,6 +176,8 @@ def test_stop_fails_while_a_oneshot_unit_keeps_starting(servers: list[Container]
     node1, node2 = servers
     for server in servers:
         server.run(INSTALL_COMPOSE)
+    node1.run("sed /ExecStopPost/d /etc/systemd/system/compose.service >/etc/systemd/system/untidy.service")
+    assert "unit-oneshot-no-cleanup" in node1.run("hbctl group add systemd:untidy --dry-run --json", check=False)
     node1.run("touch /run/slow")
     node1.run(f"hbctl group add {VIP} {COMPOSE} --name main --exclusive true --prefer node1 --yes --no-wait")
     until(lambda: node1.run("pgrep -x tail", check=False), TIMEOUT_S, 1)
@@ -197,6 +203,20 @@ def test_start_by_hand_does_not_fail_a_stop_in_progress(servers: list[Container]
         node1.run("hbctl group remove main --yes")
         assert "stop-failed" not in node1.run("hbctl events --json"), resource
         assert node1.execute("systemctl is-active db").returncode != 0, resource
+
+
+@pytest.mark.slow
+def test_planned_stop_waits_for_the_units_own_timeout(servers: list[Container]) -> None:
+    node1, _ = servers
+    for server in servers:
+        server.run(INSTALL_SLOW_STOP)
+    node1.run(f"hbctl group add {VIP} systemd:db --name main --prefer node1 --policy db:stop_timeout=1 --yes")
+    node1.run("touch /run/slow; hbctl group stop main --yes --no-wait")
+    until(lambda: node1.run("systemctl show -P ActiveState db").strip() == "deactivating", TIMEOUT_S)
+    node1.run("sleep 4; rm /run/slow")
+    until(lambda: node1.status()["groups"][0]["state"] == "stopped", TIMEOUT_S, 1)
+    assert "stop-failed" not in node1.run("hbctl events --json")
+    assert int(node1.run("cat /run/hbcore/stop-deadline")) > clock.now_ns() + 30 * SECOND
 
 
 @pytest.mark.slow

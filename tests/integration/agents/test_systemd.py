@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import time
 from pathlib import Path
 
 import pytest
@@ -43,6 +44,18 @@ async def test_job_timeout_has_unknown_outcome(units: SystemdDriver, there: Fake
     for operation in ("start", "stop"):
         outcome, code, args = await units.run(UNIT, operation, 0.2)
         assert (outcome, code, args["seconds"]) == (OperationOutcome.UNKNOWN, "unit-timeout", "0.2")
+
+
+@pytest.mark.parametrize(
+    ("state", "limit_us", "seconds"),
+    [("active", 900 * 10**6, 910), ("active", 2**64 - 1, 3610), ("deactivating", 900 * 10**6, 905), ("failed", 1, 0)],
+)
+async def test_stop_time_is_what_remains_of_the_units_timeout(
+    units: SystemdDriver, there: FakeSystemd, state: str, limit_us: int, seconds: int
+) -> None:
+    there.state, there.state_changed_us = state, int((time.monotonic() - 5) * 1e6)
+    there.service["TimeoutStopUSec"] = Variant("t", limit_us)
+    assert await units.read_stop_time(UNIT) == pytest.approx(seconds, abs=3)
 
 
 async def test_result_of_another_job_is_ignored(units: SystemdDriver, there: FakeSystemd) -> None:

@@ -24,6 +24,7 @@ class FakeSystemd:
 
     Attributes:
         state: The unit's ActiveState.
+        state_changed_us: When it last changed, on the monotonic clock.
         job_result: The result of subsequent jobs. With "", a job stays pending until `finish_job` is called.
         signal_before_reply: Send JobRemoved before the method reply that names the job.
         state_after_job: If set, the unit's state after a job, regardless of the job's result.
@@ -36,6 +37,7 @@ class FakeSystemd:
     def __init__(self) -> None:
         self._clients: set[asyncio.StreamWriter] = set()
         self.state = "inactive"
+        self.state_changed_us = 0
         self.job_result = "done"
         self.refuses_reload = False
         self.signal_before_reply = False
@@ -45,6 +47,7 @@ class FakeSystemd:
         self.processes: list[int] = []
         self.service = {
             "Type": Variant("s", "simple"),
+            "TimeoutStopUSec": Variant("t", 90_000_000),
             "Result": Variant("s", "signal"),
             "ExecMainStartTimestampMonotonic": Variant("t", 1),
             "ExecMainExitTimestampMonotonic": Variant("t", 2),
@@ -74,6 +77,8 @@ class FakeSystemd:
                 return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/apache2"])
             case "Get" if message.body[1] == "Job":
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.queued_job, "/"])])
+            case "Get" if message.body[1] == "StateChangeTimestampMonotonic":
+                return Message.new_method_return(message, "v", [Variant("t", self.state_changed_us)])
             case "Get" if message.body[0] == f"{SYSTEMD_NAME}.Service":
                 return Message.new_method_return(message, "v", [self.service[message.body[1]]])
             case "Get":
