@@ -28,7 +28,7 @@ class GroupOption(NamedTuple):
     choices: tuple[str, ...]
     default: str = ""
     has_delay: bool = False
-    needs: Literal["", "checks", "database", "drbd", "exclusive", "filesystem", "guard"] = ""
+    needs: Literal["", "checks", "database", "drbd", "exclusive", "filesystem", "guard", "mount"] = ""
     is_advanced: bool = False
 
     @property
@@ -65,6 +65,8 @@ GROUP_OPTIONS = {
         GroupOption("exclusive", BOOLEAN),
         GroupOption("stale_data", ("confirm", "allow"), default="confirm", needs="drbd"),
         GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem", is_advanced=True),
+        GroupOption("hidden_files", ("refuse", "accept"), default="refuse", needs="mount", is_advanced=True),
+        GroupOption("late_mount", ("refuse", "accept"), default="refuse", needs="mount", is_advanced=True),
         GroupOption("guard", ("auto", "required", "off"), needs="guard", is_advanced=True),
         GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse", needs="exclusive", is_advanced=True),
         GroupOption("local_data", ("refuse", "accept"), default="refuse", needs="database", is_advanced=True),

@@ -270,6 +270,8 @@ def _build_group(
         all_fail=AllFail(options.get_value("all_fail").word),
         disabled=resources[enabled_count:],
         stale_data=StaleData(options.get_value("stale_data").word),
+        accepts_hidden_files=options.get_value("hidden_files").word == "accept",
+        accepts_late_mount=options.get_value("late_mount").word == "accept",
         claims_disks=options.get_value("disk_claim").word != "off",
         accepts_unfenced_disk=options.get_value("unfenced_disk").word == "accept",
         accepts_local_data=options.get_value("local_data").word == "accept",

@@ -7,7 +7,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
-from hbcore.config.mounts import find_mount_point, iter_mounts
+from hbcore.config.mounts import find_mount_point, iter_mounts, mounts_block_device
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource
@@ -30,7 +30,7 @@ class MountConflict(NamedTuple):
 
 
 def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None:
-    """Reject mount points that conflict, and warn about a mount that may start too late."""
+    """Reject mount points that conflict, and refuse a mount that may start too late."""
     for conflict in find_mount_conflicts(groups):
         report.error(conflict.line, conflict.code, **dict(conflict.args))
     for group in groups:
@@ -64,18 +64,14 @@ def find_mount_conflicts(groups: Sequence[GroupDef], targets: Mapping[str, str] 
 
 
 def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
-    """Warn about a service before the first mount, or a mount after the last service. It may provide the disk."""
-    resources = (*group.resources, *group.disabled)
+    """Refuse each mount that follows a service. Only the user knows whether that service writes to the directory."""
     service = ""
-    is_first = True
-    for index, resource in enumerate(resources):
+    for resource in () if group.accepts_late_mount else (*group.resources, *group.disabled):
         if may_use_storage(resource) and not resource.policy.per_node:
             service = resource.name
-        elif directory := find_mount_point(resource):
-            if service and (is_first or not any(map(may_use_storage, resources[index:]))):
-                report.warning(group.location.line, "mount-after-service", directory=directory, resource=service)
-                return
-            is_first = False
+        elif service and (find_mount_point(resource) or mounts_block_device(resource)):  # the latter for ZFS
+            directory = find_mount_point(resource) or resource.name
+            report.refuse(group.location.line, "mount-after-service", directory=directory, resource=service)
 
 
 def _list_mount_points(group: GroupDef, targets: Mapping[str, str]) -> list[PurePosixPath]:

@@ -533,6 +533,8 @@ class GroupDef(Struct, frozen=True):
     claims_disks: bool = True  # a standby holds the group's block devices, so that they cannot be mounted there
     accepts_unfenced_disk: bool = False  # a pair without fencing takes it over after a timeout, without proof
     accepts_local_data: bool = False  # its databases need not have their data on its storage
+    accepts_hidden_files: bool = False  # a new disk need not have the files that are on its mount point
+    accepts_late_mount: bool = False  # a service may precede a mount
 
     @property
     def display_name(self) -> str:
@@ -646,6 +648,8 @@ class GroupDef(Struct, frozen=True):
                         "hooks": [_hook_settings(hook) for hook in self.hooks],
                         "disabled": [_resource_settings(resource) for resource in self.disabled],
                         "allow-stale-data": self.stale_data is StaleData.ALLOW,
+                        "accept-hidden-files": self.accepts_hidden_files,
+                        "accept-late-mount": self.accepts_late_mount,
                         "no-disk-claim": not self.claims_disks,
                         "accept-unfenced-disk": self.accepts_unfenced_disk,
                         "accept-local-data": self.accepts_local_data,

@@ -108,6 +108,8 @@ def _is_option_visible(option: GroupOption, draft: GroupDraft, values: Mapping[s
         return "drbd" in kinds
     if option.needs == "filesystem":
         return mounts_device
+    if option.needs == "mount":
+        return any(resource.program.endswith((DISK_AGENT, ".mount", ":ZFS")) for resource in draft.resources)
     if option.needs == "exclusive":  # any service may make the group exclusive
         by_default = "true" if kinds - {"address", "balancer"} else "false"
         return (values.get("exclusive") or by_default) == "true"

@@ -8,6 +8,7 @@ the preview has warned about the others.
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -21,10 +22,10 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import find_mount_point, is_opaque_storage
+from hbcore.config.mounts import find_mount_point, is_opaque_storage, iter_mounts
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import GroupDef, Resource
+from hbcore.model.config import GroupDef, Resource, is_network_share
 
 
 class ClusterPlacement(Struct, frozen=True, kw_only=True):
@@ -35,12 +36,14 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
         running: The groups that the cluster runs now, with their old definitions, by node.
         frozen_nodes: The nodes on which nothing may be stopped.
         is_joining: The resources are new only to the inspected nodes, which join a running cluster.
+        old_devices: The device that the cluster has mounted so far, by mount point.
     """
 
     owners: Mapping[str, str]
     running: Mapping[str, Sequence[GroupDef]] = {}
     frozen_nodes: Collection[str] = ()
     is_joining: bool = False
+    old_devices: Mapping[str, str] = {}
 
     @classmethod
     def from_status(cls, status: ClusterStatus, groups: Sequence[GroupDef]) -> ClusterPlacement:
@@ -48,7 +51,8 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
         owners = {group.name: group.node for group in status.groups if group.node}
         running = {node: [group for group in groups if owners.get(group.name) == node] for node in set(owners.values())}
         frozen = [override.subject for override in status.state_overrides if override.kind == "maintenance"]
-        return cls(owners=owners, running=running, frozen_nodes=frozen)
+        devices = {os.path.normpath(mount.directory): mount.device for mount in iter_mounts(groups)}
+        return cls(owners=owners, running=running, frozen_nodes=frozen, old_devices=devices)
 
     def is_managed(self, group: str, resource: Resource, node: str) -> bool:
         """True if the cluster already runs this service on the node: in any group, or here with other parameters."""
@@ -232,6 +236,32 @@ class _AdoptionPlanner:
         mount_points = {find_mount_point(resource) for group in groups for resource in group.resources}
         return copy.other_directory not in mount_points
 
+    def _check_hidden_files(self, copy: ServiceCopy, node: str) -> tuple[str, bool] | None:
+        """Return a message code, and whether it is an error, if a new disk may lack the files that it replaces."""
+        resource = self._resources[copy.resource]
+        device, directory, _ = resource.filesystem or ("", "", "")
+        old_device = self._placement.old_devices.get(os.path.normpath(directory))
+        # Copying the files of a joining node to the disk would overwrite the cluster's data.
+        if self._placement.is_joining or old_device == device or self._groups[copy.resource.group].accepts_hidden_files:
+            return None
+        copies = [other for found in self._copies.values() for other in found if other.resource == copy.resource]
+        # A disk that is mounted somewhere is what the service already uses. One share is not told from another.
+        is_in_use = any(other.state == "running" and not other.other_device for other in copies)
+        if is_in_use and not (old_device and is_network_share(device)):
+            return None
+        if old_device:  # only the node that has the old disk mounted can compare the two
+            is_copied = any(other.other_device and other.disk_contents == "same" for other in copies)
+            is_first = node == next(iter(self._copies))
+            return ("adopt-replaces-data", True) if copy.disk_contents and is_first and not is_copied else None
+        if copy.mount_point_unreadable:
+            return "adopt-may-hide-data", bool(copy.disk_contents)
+        if not copy.hides_data or copy.disk_contents == "same":
+            return None
+        if copy.disk_contents == "unread":
+            is_copied = any(other.disk_contents == "same" for other in copies)
+            return None if is_copied else ("adopt-disk-unreadable", True)
+        return "adopt-hides-data", bool(copy.disk_contents)
+
     def _check(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
         ref = copy.resource
         resource = self._resources[ref]
@@ -253,12 +283,11 @@ class _AdoptionPlanner:
             if group.claims_disks and not resource.policy.per_node and self._is_mounted_by_hand(copy, node):
                 finding = make_warning("adopt-other-directory", device=device, other=copy.other_directory)
                 yield replace(finding, severity="error")
-            # Copying the files of a joining node to the disk would overwrite the cluster's data.
-            is_new_disk = not self._placement.is_joining
-            if copy.hides_data and is_new_disk:
-                yield make_warning("adopt-hides-data", device=device, directory=directory)
-            if copy.mount_point_unreadable and is_new_disk:
-                yield make_warning("adopt-may-hide-data", device=device, directory=directory)
+        if resource.filesystem and (problem := self._check_hidden_files(copy, node)):
+            code, is_error = problem
+            device, directory, _ = resource.filesystem
+            finding = make_warning(code, device=device, directory=directory)
+            yield replace(finding, severity="error") if is_error else finding
         if resource.policy.per_node:
             return
         if (ref, node) in self._unknown:

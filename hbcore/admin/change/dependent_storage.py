@@ -30,7 +30,7 @@ class _Service(Struct, frozen=True):
 def find_error(old: ClusterConfig, new: ClusterConfig) -> Message | None:
     """Return the error if a service loses storage of its own group, or of a primary.
 
-    Storage may be edited, disabled or moved within a chain. Removing only a constraint is allowed too.
+    Storage may get another device, or be disabled or moved within a chain. Removing only a constraint is allowed too.
     """
     before = {group.name: group for group in old.groups}
     after = {group.name: group for group in new.groups}
@@ -61,10 +61,14 @@ def _check_services(before: Mapping[str, GroupDef], after: Mapping[str, GroupDef
         if new is None or new.resource in new.group.disabled or new.resource.policy.per_node:
             continue
         available = new.own_storage | new.inherited_storage
-        lost = old.own_storage - available
-        replacements = available - old.own_storage - old.inherited_storage
-        if len(lost) > len(replacements):
+        # Dropping the constraint is how the user says that a dependent needs no storage of its primary.
+        is_released = new.group.name == old.group.name and not new.group.ordered_primary
+        lost = (old.own_storage if is_released else old.own_storage | old.inherited_storage) - available
+        # A volume may give way to another. A mount point may not, because the service still writes to the old one.
+        directories = {name for name in lost if name.startswith("/")}
+        if directories or len(lost) > len(available - old.own_storage - old.inherited_storage):
             group = old.group.display_name
+            lost = directories or lost
             return make_message("service-storage-needed", group=group, resource=old.resource.name, storage=min(lost))
     return None
 

@@ -13,17 +13,17 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin import local_daemon, service
+from hbcore.admin import disk_contents, local_daemon, service
 from hbcore.admin.change.adoption import describe_steps
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
+from hbcore.agents import filesystem
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, map_units, may_have_other_starter
 from hbcore.agents.output import summarize_output
 from hbcore.agents.runner import prepare_run
 from hbcore.agents.script import ScriptResult, build_environment
-from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
@@ -35,7 +35,7 @@ from hbcore.host.services import SystemdUnit, has_systemd, preserve_unit_links, 
 from hbcore.host.storage.block_devices import find_block_device, find_mount_directory, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
-from hbcore.model.config import SECOND, ClusterConfig, Resource, is_network_share
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, is_network_share
 from hbcore.model.events import OperationOutcome
 from hbcore.paths import get_agent_state_dir, get_runtime_dir
 from hbcore.redact import redact_secrets
@@ -63,13 +63,10 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             return copy
         device, directory, _ = resource.filesystem
         if copy.state == "running":
-            return replace(copy, other_device=_find_other_device(device, directory))
-        if is_writable_local_mount(resource) and (disk := find_block_device(to_device_path(device))):
+            copy = replace(copy, other_device=_find_other_device(device, directory))
+        elif is_writable_local_mount(resource) and (disk := find_block_device(to_device_path(device))):
             copy = replace(copy, other_directory=find_mount_directory(disk, "self"))
-        try:
-            return replace(copy, hides_data=_has_files(directory))
-        except (OSError, subprocess.SubprocessError):
-            return replace(copy, mount_point_unreadable=True)
+        return _compare_disk(copy, resource, next(group for group in config.groups if group.name == ref.group), paths)
 
     with ThreadPoolExecutor(MAX_CONCURRENT_PROBES) as pool:
         return list(pool.map(inspect, request.resources, _find_resources(config, request.resources)))
@@ -117,22 +114,27 @@ def _get_unit_state(unit: SystemdUnit) -> ServiceState:
     return "running" if unit.is_active else "stopped"
 
 
-def _has_files(directory: str) -> bool:
-    """True if a mount on the directory would hide files. Raises OSError or SubprocessError if that is unknown."""
-    if not directory.startswith("/"):
-        return False
-    # In a subprocess, because the directory may be on a network share that hangs.
-    first_entry = ["-mindepth", "1", "-maxdepth", "1", "!", "-name", "lost+found", "-print", "-quit"]
-    result = subprocess.run(
-        ["find", "-H", directory, *first_entry],
-        env={"PATH": SEARCH_PATH, "LC_ALL": "C"},
-        capture_output=True,
-        timeout=PROBE_TIMEOUT_NS / SECOND,
-        check=False,
-    )
-    if b"No such file or directory" not in result.stderr:  # the agent creates a missing mount point
-        result.check_returncode()
-    return bool(result.stdout)
+def _compare_disk(copy: ServiceCopy, resource: Resource, group: GroupDef, paths: AgentPaths) -> ServiceCopy:
+    """Add whether the mount point has files, and whether the resource's own file system has them too."""
+    _, directory, _ = resource.filesystem or ("", "", "")
+    agent = find_agent(resource, paths)
+    if isinstance(agent, ResolvedAgent) and filesystem.is_stock_agent(agent):  # only a script knows what it mounts
+        copy = replace(copy, disk_contents="unread")
+    if copy.state == "running" and not copy.other_device:
+        return copy
+    try:
+        hidden = disk_contents.list_directory(directory)
+    except (OSError, subprocess.SubprocessError):
+        return replace(copy, mount_point_unreadable=True)
+    copy = replace(copy, hides_data=bool(hidden) and not copy.other_device)
+    if not copy.disk_contents or group.accepts_hidden_files:
+        return copy
+    if not hidden:
+        return replace(copy, disk_contents="same") if copy.other_device else copy
+    names = disk_contents.list_unmounted(resource, group.drbd_resources)
+    if names is None:
+        return copy
+    return replace(copy, disk_contents="same" if disk_contents.is_copy(names, hidden) else "other")
 
 
 def _probe(resource: Resource, unit_state: ServiceState, config_dir: Path, files: FileContents) -> ServiceState:

@@ -35,6 +35,8 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         is_unit_unknown: A script or OCF agent starts it, so it is unknown whether a systemd unit does too.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
+        disk_contents: For a file system that hbcored mounts itself, whether it has the files that are now on its
+            mount point ("same") or not ("other"). "unread" if there are none, or if this node cannot read it.
         other_device: It is a file system that only seems to run, because this device is on its mount point.
         other_directory: It is a disk that only one node may mount, and it is mounted on this directory instead.
     """
@@ -47,6 +49,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
     mount_point_unreadable: bool = False
     other_device: str = ""
     other_directory: str = ""
+    disk_contents: Literal["", "unread", "same", "other"] = ""
 
 
 class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True):

@@ -38,10 +38,14 @@ MESSAGES = {
     "adopt-restarts": "{resource} is restarted on {node}, because {predecessor} must start first",
     "adopt-disable": "disable {unit} at boot",
     "adopt-stop": "stop {name}",
-    "adopt-hides-data": "{directory} contains files, which mounting {device} will hide. If they are needed, first stop"
-    " their service and copy them to {device}",
-    "adopt-may-hide-data": "cannot list {directory}: make sure that it contains no needed files, because mounting "
-    "{device} will hide them",
+    "adopt-hides-data": "{directory} contains files, which mounting {device} will hide. Stop their service and copy "
+    "them to {device}, or set the group's `hidden_files: accept` if they are not needed",
+    "adopt-may-hide-data": "cannot list {directory}, so mounting {device} may hide needed files. If it has none, set "
+    "the group's `hidden_files: accept`",
+    "adopt-disk-unreadable": "mounting {device} will hide the files in {directory}, and it cannot be read to see if it "
+    "has them. Make it available on this node, or set the group's `hidden_files: accept`",
+    "adopt-replaces-data": "{device} is not known to have the files of the storage that it replaces on {directory}. "
+    "Copy them to it and, if they cannot be compared, set the group's `hidden_files: accept`",
     "adopt-other-device": "{other} is mounted on {directory}, and would be used instead of {device}. Stop its service, "
     "copy the data if {device} is new, unmount {directory}, and remove it from /etc/fstab",
     "adopt-other-directory": "{device} is mounted on {other}, and would be corrupted if another node mounted it too. "

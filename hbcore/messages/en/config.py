@@ -687,8 +687,8 @@ HOST_CHECKS = {
     "other: use different directories, merge the groups, or mount a network share in /etc/fstab instead",
     "mount-point-nested": "{directory} of {group} would be hidden or unmounted together with {parent} of {other}: use "
     "another directory, or mount it later in that group, or in one that runs with and starts after it",
-    "mount-after-service": "{directory} is mounted after {resource} starts, and unmounted while it runs: if {resource} "
-    "uses that directory, put the mount first, or data will be lost",
+    "mount-after-service": "{resource} starts before {directory} is mounted, so its data could be lost: put the mount "
+    "first, or set the group's `late_mount: accept` if {resource} attaches that disk or does not use it",
     "serial-device-missing": "{device} is not present on this node, so this heartbeat link is down until it appears: "
     "check `dmesg`",
     "serial-not-tty": "{device} is not a serial port: use one such as /dev/ttyS0 or /dev/ttyUSB0",

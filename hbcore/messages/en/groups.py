@@ -31,6 +31,11 @@ MESSAGES: dict[str, str] = {
     "group-option-stale-data": "Stale data",
     "help-group-stale-data": "whether a DRBD replica that may be stale is promoted only after a confirmation, or "
     "automatically, which can lose data",
+    "group-option-hidden-files": "Hidden files",
+    "help-group-hidden-files": "whether a new disk must have the files that are on its mount point, or may hide them",
+    "group-option-late-mount": "Late mount",
+    "help-group-late-mount": "whether every mount must precede the services, or may follow one that attaches the disk "
+    "or does not use it",
     "group-option-disk-claim": "Disk claim",
     "help-group-disk-claim": "whether a standby holds the group's disks, so that mount, fsck and mkfs fail there",
     "group-option-unfenced-disk": "Unfenced disk",
@@ -60,6 +65,10 @@ MESSAGES: dict[str, str] = {
     "group-effect-disk-claim-auto": "a standby cannot mount the disk",
     "group-effect-disk-claim-off": "a standby can mount it by mistake",
     "group-effect-guard-auto": "a hung node loses the address",
+    "group-effect-hidden-files-refuse": "a new disk must have the files",
+    "group-effect-hidden-files-accept": "a new disk may hide files",
+    "group-effect-late-mount-refuse": "mounts precede all services",
+    "group-effect-late-mount-accept": "a service may precede a mount",
     "group-effect-guard-required": "runs only on a node with the guard",
     "group-effect-guard-off": "waits for the address to expire",
     "group-effect-unfenced-disk-refuse": "a pair waits for proof",
@@ -187,7 +196,7 @@ MESSAGES: dict[str, str] = {
     "constraints with `hbctl constraint remove`",
     "service-storage-needed": "{resource} would start without {storage}, and could write its data to the root disk. "
     "If neither it nor a later service needs that storage, run `hbctl resource disable {resource} --group {group}`, "
-    "remove the storage, and enable the service again",
+    "change the storage, and enable the service again",
     "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",
     "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
     "the check from it and add one with another --name.",

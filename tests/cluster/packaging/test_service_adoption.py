@@ -166,10 +166,9 @@ def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation
         server.run(INSTALL_SERVICES)
     assert "unit-alias" in list_findings(run_hbctl(node1, "group add systemd:jobs", code=1))
     pid = read_pid(node1, "queue")
-    preview = run_hbctl(
-        node1, "group add Filesystem::/dev/sdz::/srv/queue::ext4 systemd:queue --failover manual --dry-run"
-    )
-    assert "adopt-hides-data" in list_findings(preview)
+    add = "group add Filesystem::/dev/sdz::/srv/queue::ext4 systemd:queue --failover manual --dry-run"
+    assert "adopt-disk-unreadable" in list_findings(run_hbctl(node1, add, code=1))
+    preview = run_hbctl(node1, f"{add} --hidden-files accept")
     assert "adopt-restarts" in [step["code"] for step in preview["steps"]]
     assert read_pid(node2, "queue")
 

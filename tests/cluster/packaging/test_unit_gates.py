@@ -141,7 +141,9 @@ def test_gate_follows_the_configuration(servers: list[Container]) -> None:
     add_group(servers, f"{FILESYSTEM} systemd:app systemd:db httpd")  # app pulls in a later unit
     assert not try_start(node2, "apache2")
     assert not list_unit_alarms(node2)
+    node1.run("hbctl resource disable app --yes")
     node1.run("sed -i s,/srv/db,/srv/new, /etc/ha.d/haresources && hbctl config apply /etc/ha.d --yes")
+    node1.run("hbctl resource enable app --yes")
     node1.run("systemctl is-active db && mountpoint /srv/new")
     node1.run("hbctl group remove main --yes")
     until(lambda: not any(map(has_gate, servers)), TIMEOUT_S, 0.5)

@@ -13,6 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.change.adoption import build_inspection
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.handlers.adoption import inspect_services
 from hbcore.agents import ocf
 from hbcore.agents.lookup import AgentPaths, ResolvedAgent, find_agent
 from hbcore.agents.runner import prepare_run
@@ -237,3 +240,32 @@ def test_start_fails_if_it_would_hide_a_mount_or_has_mounted_nothing(host: Host)
 def test_disk_is_checked_as_by_the_stock_agent(host: Host, fstype: str, mode: str, is_checked: bool) -> None:
     result = host.operate("start", host.add_disk(), host.data, fstype=fstype, run_fsck=mode)
     assert (result.exit_code, ": clean, " in result.output) == (0, is_checked)
+
+
+@pytest.mark.parametrize("kind", ["ext4", "offset", "bind"])
+def test_preview_sees_whether_a_disk_has_the_hidden_files_and_does_not_write_to_it(host: Host, kind: str) -> None:
+    disk, staging, image = host.add_disk(), host.root / "staging", host.root / "snapshot"
+    directory = host.root / "data"
+    for name in ("base", "wal", "running.pid", ".history"):
+        (directory / name).mkdir(parents=True)
+    run("mount", "--mkdir", disk, str(staging))
+
+    def inspect() -> str:
+        """Inspect a copy of the mounted disk, whose journal needs a replay, as if another node had it mounted."""
+        run("sh", "-c", f"fsfreeze -f {staging}; fsfreeze -u {staging}; touch {staging}/.x; sync -f {staging}")
+        contents = bytes(4096 if kind == "offset" else 0) + Path(disk).read_bytes()
+        image.write_bytes(contents)
+        spec = {  # debugfs cannot read the second one
+            "ext4": f"{image}::{directory}::ext4",
+            "offset": f"{image}::{directory}::ext4::offset=4096",
+            "bind": f"{staging}::{directory}::none::bind",
+        }[kind]
+        files = {"ha.cf": b"node a b\nbcast eth0\n", "haresources": f"a Filesystem::{spec}\n".encode()}
+        (copy,) = inspect_services(build_inspection(files), AdminContext(config_dir=host.root))
+        assert copy.hides_data and image.read_bytes() == contents and host.list_mounts() == ["staging"]
+        return copy.disk_contents
+
+    (staging / "base").mkdir()
+    assert inspect() == "other"
+    (staging / "wal").mkdir()
+    assert inspect() == "same"

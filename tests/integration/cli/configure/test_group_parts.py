@@ -106,7 +106,9 @@ def test_storage_is_not_appended_to_a_service(place: Path) -> None:
 @pytest.mark.system
 def test_storage_behind_a_service_does_not_satisfy_an_earlier_position(place: Path) -> None:
     share = "Filesystem::nas:/a::/a::nfs"
-    change(place, f"group edit web --add named::x --after httpd --add {share} --after httpd")
+    late = f"group edit web --add named::x --after httpd --add {share} --after httpd"
+    assert "mount-after-service" in json.dumps(hbctl(place, late)[1]) and not load_group(place, 0).has_storage
+    change(place, f"{late} --late-mount accept")
     assert hbctl(place, f"resource add web {share} --after {WEB}")[1]["error"]["code"] == "resource-exists"
     change(place, f"group edit web --add {share} --after {WEB}")
     assert load_group(place, 0).resources[1].is_storage
@@ -114,8 +116,8 @@ def test_storage_behind_a_service_does_not_satisfy_an_earlier_position(place: Pa
 
 def test_positional_argument_is_set_by_name(place: Path) -> None:
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
-    change(place, "resource edit Filesystem directory=/b options=noatime")
-    assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
+    change(place, "resource edit Filesystem device=/dev/b options=noatime")
+    assert " Filesystem::/dev/b::/a::ext4::noatime httpd\n" in read_files(place)[0]
 
 
 @pytest.mark.system

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
 from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement, build_inspection, plan_adoption
 from hbcore.api.requests.adoption import ServiceCopy, ServiceState
 from hbcore.config.load import parse_draft
@@ -95,3 +100,40 @@ def test_joining_node_is_not_advised_to_copy_its_files_to_the_disk() -> None:
     copies = {"b": [ServiceCopy(resource=ref, state="stopped", hides_data=True) for ref in inspection.resources]}
     assert plan_adoption(inspection, copies, ClusterPlacement(owners={VIP: "a"})).findings["b"]
     assert not plan_adoption(inspection, copies, ClusterPlacement(owners={VIP: "a"}, is_joining=True)).findings["b"]
+
+
+HIDING = {"hides_data": True}
+REPLACED = {"state": "running", "other_device": "/dev/old"}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "old_device", "errors"),
+    [
+        ({**HIDING, "disk_contents": "other"}, {**HIDING, "disk_contents": "same"}, "", ["adopt-hides-data"]),
+        (HIDING, {**HIDING, "disk_contents": "same"}, "", []),
+        (HIDING, {}, "", ["adopt-disk-unreadable"]),
+        ({"mount_point_unreadable": True}, {}, "", ["adopt-may-hide-data"]),
+        ({**HIDING, "disk_contents": "other"}, {"state": "running"}, "", []),
+        ({**HIDING, "disk_contents": ""}, {}, "", []),  # a script mounts it
+        ({**HIDING, "disk_contents": "other"}, {}, "/dev/new", []),
+        ({}, {**REPLACED, "disk_contents": "same"}, "/dev/old", []),
+        ({}, {**REPLACED, "disk_contents": "other"}, "/dev/old", ["adopt-replaces-data"]),
+        ({**HIDING, "disk_contents": "same"}, {}, "/dev/old", ["adopt-replaces-data"]),
+    ],
+)
+def test_new_disk_must_have_the_files_that_it_hides_or_replaces(
+    first: dict[str, Any], second: dict[str, Any], old_device: str, errors: list[str]
+) -> None:
+    files = build_files(f"a {VIP} Filesystem::/dev/new::/srv/new::ext4\n")
+    old_groups = parse_draft(build_files(f"a {VIP} Filesystem::{old_device}::/srv/new::xfs\n")).groups
+    placement = ClusterPlacement(
+        owners={VIP: "b"},
+        running={"b": old_groups} if old_device else {},
+        old_devices={"/srv/new": old_device} if old_device else {},
+    )
+    accepting = {**files, "hbcore.yaml": f"schema: 1\ngroups: {{{VIP}: {{hidden_files: accept}}}}\n".encode()}
+    for inspection, expected in ((build_inspection(files), errors), (build_inspection(accepting), [])):
+        unread = ServiceCopy(resource=inspection.resources[0], disk_contents="unread")
+        copies = {"a": [replace(unread, **first)], "b": [replace(unread, **second)]}
+        findings = plan_adoption(inspection, copies, placement).findings
+        assert [item.code for found in findings.values() for item in found if item.severity == "error"] == expected

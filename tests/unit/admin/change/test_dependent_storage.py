@@ -10,8 +10,9 @@ DATA = "Filesystem::/dev/sdb::/data::ext4"
 LOGS = "Filesystem::/dev/sdc::/logs::ext4"
 
 
-def parse(resources: str) -> ClusterConfig:
-    return parse_draft({"ha.cf": b"node a b\nbcast eth0\n", "haresources": f"a {resources}\n".encode()})
+def parse(resources: str, yaml: str = "") -> ClusterConfig:
+    files = {"ha.cf": "node a b\nbcast eth0\n", "haresources": f"a {resources}\n", "hbcore.yaml": f"schema: 1\n{yaml}"}
+    return parse_draft({name: text.encode() for name, text in files.items()})
 
 
 @pytest.mark.parametrize(
@@ -22,7 +23,9 @@ def parse(resources: str) -> ClusterConfig:
         (f"10.0.0.1 {DATA} {LOGS} db", f"10.0.0.1 {DATA} db", True),
         (f"10.0.0.1 {DATA} db", f"10.0.0.1 db {DATA}", True),
         (f"10.0.0.1 {DATA} db", f"10.0.0.1 {DATA}\na 10.0.0.2 db", True),
-        (f"10.0.0.1 {DATA} db", f"10.0.0.1 {LOGS} db", False),
+        (f"10.0.0.1 {DATA} db", f"10.0.0.1 {LOGS} db", True),
+        (f"10.0.0.1 {DATA} db", "10.0.0.1 Filesystem::/dev/sdc::/data/::xfs db", False),
+        (f"10.0.0.1 LVM::a {DATA} db", f"10.0.0.1 LVM::b {DATA} db", False),
         (f"10.0.0.1 {DATA} db", "10.0.0.1", False),
         (f"10.0.0.1 {DATA} db {LOGS}", f"10.0.0.1 {DATA} db", False),
         (f"10.0.0.1 {DATA} db\na 10.0.0.2 db", f"10.0.0.1 {DATA} db\na 10.0.0.2 db web", False),
@@ -35,3 +38,18 @@ def parse(resources: str) -> ClusterConfig:
 def test_service_cannot_lose_storage(before: str, after: str, is_refused: bool) -> None:
     assert parse(before).groups and parse(after).groups
     assert (find_error(parse(before), parse(after)) is not None) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("after", "is_ordered", "is_refused"),
+    [
+        (f"10.0.0.1 {DATA}\na 10.0.0.2\na 10.0.0.3 db", True, True),
+        (f"10.0.0.1 {LOGS}\na 10.0.0.2 db", True, True),
+        (f"10.0.0.1 {DATA} db\na 10.0.0.2", True, False),
+        (f"10.0.0.1 {DATA}\na 10.0.0.2 db", False, False),
+    ],
+)
+def test_service_of_a_dependent_keeps_its_primarys_mount(after: str, is_ordered: bool, is_refused: bool) -> None:
+    ordered = "groups: {10.0.0.2: {runs_with: 10.0.0.1, starts_after: 10.0.0.1}}\n"
+    before = parse(f"10.0.0.1 {DATA}\na 10.0.0.2 db", ordered)
+    assert (find_error(before, parse(after, ordered if is_ordered else "")) is not None) == is_refused

@@ -327,6 +327,9 @@ def test_new_disk_goes_before_the_services() -> None:
         ("Filesystem::/dev/sdb1::/srv::ext4", "disk-claim", True),
         ("ocf:heartbeat:Filesystem::device=/dev/sdb1::directory=/srv::fstype=ext4", "disk-claim", True),
         ("systemd:nginx", "disk-claim", False),
+        ("Filesystem::files:/export::/srv::nfs", "hidden-files", True),
+        ("systemd:srv.mount", "late-mount", True),
+        ("systemd:nginx", "late-mount", False),
     ],
 )
 def test_option_is_shown_if_it_applies_to_the_group(spec: str, option: str, applies: bool) -> None:
