@@ -29,6 +29,7 @@ from hbtui.wizard.resources import (
     ARGUMENT,
     CHECK,
     DEFAULT_CHECK_PATH,
+    DISK_AGENT,
     DRBD_KEY,
     POLICY,
     SERVERS_KEY,
