@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
-from typing import NamedTuple
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
 from hbcore.config.mounts import find_mount_point, iter_mounts, mounts_block_device
@@ -21,24 +20,15 @@ def find_storage_position(resources: Sequence[Resource | None]) -> int:
     return next((index for index, resource in enumerate(resources) if may_use_storage(resource)), len(resources))
 
 
-class MountConflict(NamedTuple):
-    """A mount point that another would hide or unmount, as a message and its line in haresources."""
-
-    line: int
-    code: str
-    args: tuple[tuple[str, object], ...]
-
-
 def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None:
     """Reject mount points that conflict, and refuse a mount that may start too late."""
-    for conflict in find_mount_conflicts(groups):
-        report.error(conflict.line, conflict.code, **dict(conflict.args))
+    check_mount_points(groups, {}, report)
     for group in groups:
         _check_late_mounts(group, report)
 
 
-def find_mount_conflicts(groups: Sequence[GroupDef], targets: Mapping[str, str] = {}) -> Iterator[MountConflict]:
-    """Yield the duplicate and wrongly nested mount points. `targets` has the real paths of those that are links."""
+def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, str], report: ProblemReport) -> None:
+    """Reject duplicate and wrongly nested mount points. `targets` has the real paths of those that are links."""
     by_name = {group.name: group for group in groups}
     owners: dict[PurePosixPath, GroupDef] = {}
     for group in groups:
@@ -52,15 +42,15 @@ def find_mount_conflicts(groups: Sequence[GroupDef], targets: Mapping[str, str] 
         sources = {PurePosixPath(mount.directory): PurePosixPath(mount.path) for mount in iter_mounts([group])}
         for directory in _list_mount_points(group, targets):
             if owners[directory] is not group:
-                args = {"directory": directory, "group": name, "other": owners[directory].display_name}
-                yield MountConflict(line, "mount-point-duplicate", tuple(args.items()))
+                other = owners[directory].display_name
+                report.error(line, "mount-point-duplicate", directory=directory, group=name, other=other)
             earlier.add(directory)
             source = sources.get(directory, directory)  # a bind mount or an image needs the disk that contains it
             parents = dict.fromkeys((source, *source.parents), source) | dict.fromkeys(directory.parents, directory)
             for parent, path in parents.items():
                 if parent in owners and parent not in earlier:
-                    args = {"directory": path, "group": name, "parent": parent, "other": owners[parent].display_name}
-                    yield MountConflict(line, "mount-point-nested", tuple(args.items()))
+                    other = owners[parent].display_name
+                    report.error(line, "mount-point-nested", directory=path, group=name, parent=parent, other=other)
 
 
 def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:

@@ -17,7 +17,7 @@ from hbcore.config.mounts import (
     iter_boot_mounts,
     iter_mounts,
 )
-from hbcore.config.storage_order import find_mount_conflicts
+from hbcore.config.storage_order import check_mount_points
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import list_mounts, read_text
 from hbcore.model.config import ClusterConfig, Problem, is_network_share
@@ -120,10 +120,13 @@ def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> 
             target = targets[directory] = os.path.realpath(directory)
             if target != resolve_trusted_links(directory):
                 findings.refuse(group.location.line, "mount-point-link", directory=directory, target=target)
-    as_written = set(find_mount_conflicts(config.groups))  # the parser has reported these
-    for conflict in find_mount_conflicts(config.groups, targets):
-        if conflict not in as_written:
-            findings.refuse(conflict.line, conflict.code, **dict(conflict.args))
+    as_written, resolved = ProblemReport("haresources"), ProblemReport("haresources")
+    check_mount_points(config.groups, {}, as_written)  # the parser has reported these
+    check_mount_points(config.groups, targets, resolved)
+    reported = as_written.finish()
+    for problem in resolved.finish():
+        if problem not in reported:
+            findings.refuse(problem.location.line, problem.code, **dict(problem.args))
 
 
 def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:

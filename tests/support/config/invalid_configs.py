@@ -295,7 +295,7 @@ HARESOURCES = [
     _replace("haresources", 1, "node1", "at least one resource", "an empty group"),
     _replace("haresources", 2, "node2 192.168.100.100/24/eth0/192.168.100.255 named", "line 1", "a group's key twice"),
     _replace("haresources", 2, "node2 192.168.100.100 named", "line 1", "the same address in two groups"),
-    _replace("haresources", 1, "node1 Filesystem::/dev/sdb1::/a\nnode2 named Filesystem::/dev/sdb1::/b", "line 1",
+    _replace("haresources", 1, "node1 Filesystem::/dev/sdb1::/a\nnode2 Filesystem::/dev/sdb1::/b named", "line 1",
          "the same block device in two groups", at_line=2),
     _replace("haresources", 1, "node1 192.168.100.100 httpd node2 192.168.100.102", "new line", "two groups in a line"),
     _replace("haresources", 1, "node1 httpd 192.168.100.100/24 httpd", "twice", "a resource twice in a group"),
