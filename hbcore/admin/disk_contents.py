@@ -41,7 +41,7 @@ def list_unmounted(resource: Resource, drbd_resources: Iterable[str] = ()) -> se
     `drbd_resources` are those that may provide its device.
     """
     device, _, fstype = resource.filesystem or ("", "", "")
-    if fstype in (*CLUSTER_FILE_SYSTEMS, "zfs"):  # even a read-only mount involves the other nodes
+    if not device or fstype in (*CLUSTER_FILE_SYSTEMS, "zfs"):  # even their read-only mount involves other nodes
         return None
     options = ",".join(filter(None, [*resource.mount_options, "ro"]))
     attempts = [options]

@@ -8,7 +8,6 @@ the preview has warned about the others.
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -22,7 +21,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import find_mount_point, is_opaque_storage, iter_mounts
+from hbcore.config.mounts import find_mount_point, is_opaque_storage
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef, Resource, is_network_share
@@ -51,7 +50,8 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
         owners = {group.name: group.node for group in status.groups if group.node}
         running = {node: [group for group in groups if owners.get(group.name) == node] for node in set(owners.values())}
         frozen = [override.subject for override in status.state_overrides if override.kind == "maintenance"]
-        devices = {os.path.normpath(mount.directory): mount.device for mount in iter_mounts(groups)}
+        mounts = (item for group in groups for item in group.resources if find_mount_point(item))
+        devices = {find_mount_point(item): _get_source(item) for item in mounts}
         return cls(owners=owners, running=running, frozen_nodes=frozen, old_devices=devices)
 
     def is_managed(self, group: str, resource: Resource, node: str) -> bool:
@@ -239,8 +239,8 @@ class _AdoptionPlanner:
     def _check_hidden_files(self, copy: ServiceCopy, node: str) -> tuple[str, bool] | None:
         """Return a message code, and whether it is an error, if a new disk may lack the files that it replaces."""
         resource = self._resources[copy.resource]
-        device, directory, _ = resource.filesystem or ("", "", "")
-        old_device = self._placement.old_devices.get(os.path.normpath(directory))
+        device = _get_source(resource)
+        old_device = self._placement.old_devices.get(find_mount_point(resource))
         # Copying the files of a joining node to the disk would overwrite the cluster's data.
         if self._placement.is_joining or old_device == device or self._groups[copy.resource.group].accepts_hidden_files:
             return None
@@ -283,9 +283,9 @@ class _AdoptionPlanner:
             if group.claims_disks and not resource.policy.per_node and self._is_mounted_by_hand(copy, node):
                 finding = make_warning("adopt-other-directory", device=device, other=copy.other_directory)
                 yield replace(finding, severity="error")
-        if resource.filesystem and (problem := self._check_hidden_files(copy, node)):
+        if find_mount_point(resource) and (problem := self._check_hidden_files(copy, node)):
             code, is_error = problem
-            device, directory, _ = resource.filesystem
+            device, directory = _get_source(resource), find_mount_point(resource)
             finding = make_warning(code, device=device, directory=directory)
             yield replace(finding, severity="error") if is_error else finding
         if resource.policy.per_node:
@@ -304,6 +304,11 @@ class _AdoptionPlanner:
             yield make_warning("adopt-starts-elsewhere", node=node, owner=owner)
         elif group.exclusive and not _follows_shared_storage(resource, group):
             yield make_warning("adopt-separate-data", node=node, owner=owner)
+
+
+def _get_source(mount: Resource) -> str:
+    """Return the device of a Filesystem resource, or the name of a mount unit."""
+    return mount.filesystem[0] if mount.filesystem else mount.name
 
 
 def _list_services(group: GroupDef) -> list[Resource]:

@@ -28,10 +28,10 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import is_writable_local_mount, to_device_path
+from hbcore.config.mounts import convert_mount_unit, find_mount_point, is_writable_local_mount, to_device_path
 from hbcore.drbd import tools as drbd_tools
 from hbcore.host.procfs import list_mounts
-from hbcore.host.services import SystemdUnit, has_systemd, preserve_unit_links, query_units
+from hbcore.host.services import SystemdUnit, has_systemd, preserve_unit_links, query_units, read_unit_files
 from hbcore.host.storage.block_devices import find_block_device, find_mount_directory, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
@@ -59,14 +59,21 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             copy = ServiceCopy(resource=ref, is_unit_unknown=has_systemd() and may_have_other_starter(resource, paths))
         if resource.agent != "systemd":
             copy = replace(copy, state=_probe(resource, copy.state, context.config_dir, request.files))
+        group = next(group for group in config.groups if group.name == ref.group)
         if resource.filesystem is None:
-            return copy
+            if not find_mount_point(resource):
+                return copy
+            equivalent = convert_mount_unit(resource, read_unit_files(resource.kind))
+            return _compare_disk(replace(copy, disk_contents="unread"), equivalent, group)
         device, directory, _ = resource.filesystem
         if copy.state == "running":
             copy = replace(copy, other_device=_find_other_device(device, directory))
         elif is_writable_local_mount(resource) and (disk := find_block_device(to_device_path(device))):
             copy = replace(copy, other_directory=find_mount_directory(disk, "self"))
-        return _compare_disk(copy, resource, next(group for group in config.groups if group.name == ref.group), paths)
+        agent = find_agent(resource, paths)
+        if isinstance(agent, ResolvedAgent) and filesystem.is_stock_agent(agent):  # only a script knows what it mounts
+            copy = replace(copy, disk_contents="unread")
+        return _compare_disk(copy, resource, group)
 
     with ThreadPoolExecutor(MAX_CONCURRENT_PROBES) as pool:
         return list(pool.map(inspect, request.resources, _find_resources(config, request.resources)))
@@ -114,16 +121,12 @@ def _get_unit_state(unit: SystemdUnit) -> ServiceState:
     return "running" if unit.is_active else "stopped"
 
 
-def _compare_disk(copy: ServiceCopy, resource: Resource, group: GroupDef, paths: AgentPaths) -> ServiceCopy:
+def _compare_disk(copy: ServiceCopy, resource: Resource, group: GroupDef) -> ServiceCopy:
     """Add whether the mount point has files, and whether the resource's own file system has them too."""
-    _, directory, _ = resource.filesystem or ("", "", "")
-    agent = find_agent(resource, paths)
-    if isinstance(agent, ResolvedAgent) and filesystem.is_stock_agent(agent):  # only a script knows what it mounts
-        copy = replace(copy, disk_contents="unread")
     if copy.state == "running" and not copy.other_device:
         return copy
     try:
-        hidden = disk_contents.list_directory(directory)
+        hidden = disk_contents.list_directory(find_mount_point(resource))
     except (OSError, subprocess.SubprocessError):
         return replace(copy, mount_point_unreadable=True)
     copy = replace(copy, hides_data=bool(hidden) and not copy.other_device)

@@ -35,7 +35,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         is_unit_unknown: A script or OCF agent starts it, so it is unknown whether a systemd unit does too.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
-        disk_contents: For a file system that hbcored mounts itself, whether it has the files that are now on its
+        disk_contents: For a file system that no script mounts, whether it has the files that are now on its
             mount point ("same") or not ("other"). "unread" if there are none, or if this node cannot read it.
         other_device: It is a file system that only seems to run, because this device is on its mount point.
         other_directory: It is a disk that only one node may mount, and it is mounted on this directory instead.

@@ -57,6 +57,11 @@ def test_unreadable_mount_point_is_not_empty(name: str, expected: tuple[bool, bo
     assert (copy.hides_data, copy.mount_point_unreadable) == expected
 
 
+def test_mount_unit_whose_disk_cannot_be_read_may_hide_files(tmp_path: Path) -> None:
+    copy = inspect(write_group(tmp_path, "systemd:usr.mount", ""))
+    assert (copy.hides_data, copy.disk_contents) == (True, "unread")
+
+
 def test_local_change_says_that_it_adopts_nothing(tmp_path: Path) -> None:
     context = write_group(tmp_path, "db", "echo $1")
     before = context.read_files()
