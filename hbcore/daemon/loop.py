@@ -55,6 +55,7 @@ from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
+from hbcore.daemon.monitors.ping_targets import PingTargetMemory
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
@@ -181,6 +182,7 @@ class DaemonLoop:
             self._network.assignment,
             addresses,
             arp,
+            ping_targets=PingTargetMemory(self._runtime),
             step=self._step,
             send=self._pipe.send,
             log=self._event_log.write,

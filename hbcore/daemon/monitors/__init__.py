@@ -14,4 +14,6 @@ DRBD for its driver. The others mainly feed the status and the event log:
 - `installation` checks that a new daemon could still start.
 - `units` detects that systemd could start a service of an exclusive group by itself.
 - `migration` follows a migration to Pacemaker, during which most commands are refused.
+
+`ping_targets` remembers the ping targets that must outlast the loss of an address or a route.
 """

@@ -10,8 +10,11 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.monitors import host_facts
+from hbcore.daemon.monitors.ping_targets import PingTargetMemory
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import clock
@@ -45,6 +48,7 @@ class InterfaceMonitor:
         addresses: VipManager,
         arp: NeighborService,
         *,
+        ping_targets: PingTargetMemory,
         step: EngineStep,
         send: Callable[[protocol.SetAddresses | protocol.AddPingTargets], None],
         log: Callable[[LogEvent], object],
@@ -61,6 +65,7 @@ class InterfaceMonitor:
             assignment: Tells which group each address belongs to.
             addresses: Reads the interfaces and delivers netlink events.
             arp: Receives this host's MAC addresses and the IP addresses to watch.
+            ping_targets: Supplies the ping targets that have vanished with an address or a route.
             step: Passes events to the engine.
             send: Sends a message to pulse.
             log: Writes to the event log.
@@ -77,6 +82,7 @@ class InterfaceMonitor:
         self._engine = engine
         self._addresses = addresses
         self._arp = arp
+        self._ping_targets = ping_targets
         self._step = step
         self._send = send
         self._log = log
@@ -131,7 +137,7 @@ class InterfaceMonitor:
             unlisted_groups=self._get_unlisted_groups(),
             awaited_disks=self._get_awaited_disks(),
         )
-        event = facts.event
+        event = replace(facts.event, groups=self._ping_targets.complete(config, definitions, facts.event.groups))
         self.local_ips = facts.local_ips
         self._devices = frozenset([link.device for link in config.links] + [g.device for g in event.groups])
         self._devices |= {host.get_device_name(placement.ifindex) for placement in facts.placements}
