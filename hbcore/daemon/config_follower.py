@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.base import Message
 from hbcore.config.parsers.ha_cf import list_nodes
+from hbcore.config.syntax.values import HOSTS_FILE
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.engine.policy import moves
@@ -118,6 +119,8 @@ class ConfigFollower:
         self._log = log
         self._wakeup = asyncio.Event()
         self._signature: object = None
+        self._hosts_signature = _read_hosts_signature()
+        self._has_hosts_changed = False  # since ha.cf was last found valid
         self._head: StoredVersion | None = None
         self._has_members = False  # the store has an accepted ha.cf
         self._edited: EditedFiles | None = None
@@ -162,6 +165,7 @@ class ConfigFollower:
             self._wakeup.clear()
             await self._release_groups()
             await self._poll_store()
+            self._poll_hosts()
             if self._status.refusals and self._inspection.due_s == math.inf:  # the remedy may be outside the store
                 self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
             if self._must_load or self._inspection.due_s <= time.monotonic():
@@ -196,7 +200,7 @@ class ConfigFollower:
         if not snapshot.has_ha_cf_edits:
             self._status.ha_cf_error = None
             self._status.members_error = None
-        is_edited = snapshot.has_edits or snapshot.has_ha_cf_edits
+        is_edited = snapshot.has_edits or snapshot.has_ha_cf_edits or self._has_hosts_changed
         if snapshot.is_interrupted or is_edited or self._head.ref != self._state.config.version:
             self._inspection = _Attempt(0.0)
             for attempt in self._attempts.values():
@@ -204,6 +208,13 @@ class ConfigFollower:
                     attempt.due_s = 0.0
         else:
             await self._set_edited(None)
+
+    def _poll_hosts(self) -> None:
+        """Schedule an inspection if the file has changed from which the next start resolves the names in ha.cf."""
+        if (signature := _read_hosts_signature()) != self._hosts_signature:
+            self._hosts_signature = signature
+            self._has_hosts_changed = True
+            self._inspection = _Attempt(0.0)
 
     async def _commit_members(self) -> None:
         """Commit the running node list once a peer has the same shared files, and thus agrees on the roles."""
@@ -228,6 +239,7 @@ class ConfigFollower:
             load=self._must_load,
             loaded_digest=self._loaded_digest,
             has_refusals=bool(self._status.refusals),
+            has_hosts_changed=self._has_hosts_changed,
         )
         self._must_load = False
         result = await self._synchronize(request)
@@ -237,6 +249,7 @@ class ConfigFollower:
         if result.failure is not None:
             return
         self._status.ha_cf_error = result.ha_cf_error
+        self._has_hosts_changed &= result.ha_cf_error is not None
         self._status.members_error = result.members_error
         if result.refusals != self._status.refusals:
             self._status.refusals = result.refusals
@@ -366,3 +379,11 @@ class ConfigFollower:
             code = "config-partly-applied" if down else "config-applied"
         args = (("version", str(head.number)), ("user", head.by), ("nodes", ", ".join(down)))
         self._log(LogEvent(code, args, kind="config"))
+
+
+def _read_hosts_signature() -> tuple[int, int, int] | None:
+    try:
+        status = HOSTS_FILE.stat()
+    except OSError:
+        return None
+    return status.st_ino, status.st_size, status.st_ctime_ns

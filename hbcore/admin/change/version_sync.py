@@ -184,11 +184,12 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         must_load = request.load or head != previous or head.ref != request.running
         # A change that this node has validated adds no refusal, and must not wait for a second check.
         may_be_refused = request.has_refusals or request.step is not None or snapshot.has_ha_cf_edits
+        may_be_invalid = snapshot.has_ha_cf_edits or request.has_hosts_changed
         return SyncResult(
             refusals=list_refusals(config_dir, get_local_node_name()) if may_be_refused else (),
             config=_load_committed(store, snapshot) if must_load else None,
             edited=_inspect_edits(store, head, snapshot.files, request.loaded_digest),
-            ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,
+            ha_cf_error=_find_ha_cf_error(store, snapshot) if may_be_invalid else None,
             members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
         )
     except ConcurrentChangeError as name:

@@ -49,6 +49,7 @@ class SyncRequest(msgspec.Struct, frozen=True):
         load: Return the configuration even if its version is `running`, because ha.cf may have changed.
         loaded_digest: The `LoadedFiles.digest` with which the daemon has started.
         has_refusals: The running configuration had refusals when it was last checked.
+        has_hosts_changed: /etc/hosts has changed, so even an unedited ha.cf may name a host that is gone.
     """
 
     running: ConfigVersion
@@ -56,6 +57,7 @@ class SyncRequest(msgspec.Struct, frozen=True):
     load: bool = False
     loaded_digest: str = ""
     has_refusals: bool = False
+    has_hosts_changed: bool = False
 
 
 class EditedFiles(msgspec.Struct, frozen=True):

@@ -205,7 +205,7 @@ MESSAGES: dict[str, str] = {
     "version {newest} is up",
     "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs",
     "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used: {error}",
-    "alarm-ha-cf-invalid": "hbcored on {node} could not start again with the edited ha.cf: {error}",
+    "alarm-ha-cf-invalid": "hbcored on {node} could not start again with its ha.cf: {error}",
     "alarm-config-refused": "{node} runs with a setting that is no longer accepted: {error}",
     "alarm-members-edited": "{node} ignores an edited file: {error}",
     "members-edited": "the node list ({listed}) differs from the committed one ({members}). Change it with `hbctl "

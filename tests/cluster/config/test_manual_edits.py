@@ -227,6 +227,22 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
 
 
 @pytest.mark.slow
+def test_host_of_ha_cf_that_is_removed_from_etc_hosts_raises_an_alarm_until_it_is_back() -> None:
+    with start_pair() as c:
+        add_host = "echo 192.168.100.200 router >>/etc/hosts"
+        for node in NODES:
+            assert c.run(node, "sh", "-c", f"{add_host} && echo ping router >>/etc/ha.d/ha.cf").code == 0
+            stop_hbcored(c, node)
+        for node in NODES:
+            start_hbcored(c, node)
+        until(lambda: all(c.hbctl(node, "health").code == 0 for node in NODES), 90, 1.0)
+        assert c.run("node2", "sed", "-i", "/router/d", "/etc/hosts").code == 0
+        until(lambda: "alarm-ha-cf-invalid" in list_alarms(c, "node2"), 30)
+        assert c.run("node2", "sh", "-c", add_host).code == 0
+        until(lambda: not list_alarms(c, "node2"), 30)
+
+
+@pytest.mark.slow
 def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
     with start_pair() as c:
         file = c.directory("node2", "config") / "ha.cf"
