@@ -1,6 +1,6 @@
 """Fail the monitor of a mount whose file system no longer accepts writes (docs/decisions/0060).
 
-Agents and systemd only look at the mount table, in which a file system stays after its disk has died. Each successful
+Agents and systemd only look at the mount table, in which a file system stays after its disk has died. A successful
 monitor of a mount, whatever its agent, is therefore followed by a `WriteProbe`. The engine sees only the monitor's
 result, so its interval, `on_fail` and `restarts` apply, and maintenance suspends the probe.
 
@@ -22,9 +22,12 @@ from hbcore.engine.groups.group import Group
 from hbcore.host import clock
 from hbcore.host.storage.write_probe import WriteProbe, WriteResult
 from hbcore.messages.coded_text import coded
+from hbcore.model.config import SECOND
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import RUNNING_OUTCOMES, OperationFinished, OperationOutcome
 
+# With the default monitor interval, every other monitor writes. A probe costs as much CPU as a second of an idle node.
+MIN_INTERVAL_NS = 15 * SECOND
 SLOW_AFTER_S = 15.0  # a busy disk can take several seconds for a sync
 
 
@@ -40,6 +43,7 @@ class _WatchedMount(Struct):
     directory: str
     probe: WriteProbe
     result: WriteResult = WriteResult.UNKNOWN  # the latest that was conclusive
+    next_probe_ns: int = 0  # set only while nothing is wrong
 
 
 class WritableMountMonitor:
@@ -72,7 +76,11 @@ class WritableMountMonitor:
             return result
         began_ns = clock.now_ns() - result.duration_ns
         mount = self._mounts.setdefault(resource.instance_name, _WatchedMount(directory, WriteProbe(directory)))
+        if clock.now_ns() < mount.next_probe_ns:
+            return result
         found = await mount.probe.run()
+        if found in (WriteResult.WRITTEN, WriteResult.UNKNOWN):
+            mount.next_probe_ns = clock.now_ns() + MIN_INTERVAL_NS
         marker = self._directory / resource.instance_name
         if found in (WriteResult.WRITTEN, WriteResult.FULL) and found is not mount.result:
             with suppress(OSError):

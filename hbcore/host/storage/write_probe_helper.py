@@ -1,7 +1,7 @@
 """The process that writes to a file system once; see `write_probe`.
 
-Its argument is a mount point, and its exit code is the error number, or 0 if a block has reached the disk. It runs with
-every monitor, so it imports nothing that the interpreter does not have built in.
+Its argument is a mount point, and its exit code is the error number, or 0 if a block has reached the disk. It runs
+periodically, so it imports nothing that the interpreter does not have built in.
 """
 
 import os

@@ -95,16 +95,17 @@ def run_hbctl(c: DatabaseCluster, command: str) -> None:
     assert result.code == 0, result
 
 
+@pytest.mark.slow
 def test_aborted_file_system_is_mounted_again_and_a_frozen_one_only_raises_an_alarm(tmp_path: Path) -> None:
     with running_pair(tmp_path, options="resources: {Filesystem: {monitor_interval: 1}}") as (c, _):
         until(lambda: group_status(c, "node1")["state"] == "started")
         assert c.run("node1", "mount", "-o", "remount,abort", "/srv/data").code == 0
-        wait_event(c, "node1", "resource-failed")
+        wait_event(c, "node1", "resource-failed", timeout=60)
         until(lambda: c.run("node1", "sh", "-c", "mountpoint /srv/data && touch /srv/data/row").code == 0, 60)
         until(lambda: group_status(c, "node1")["state"] == "started", 60)
         assert c.run("node1", "fsfreeze", "--freeze", "/srv/data").code == 0
         try:
-            assert "/srv/data" in until(lambda: alarms(c, "node1").get("alarm-data-disk-slow"), 60)
+            assert "/srv/data" in until(lambda: alarms(c, "node1").get("alarm-data-disk-slow"), 90)
         finally:
             c.run("node1", "fsfreeze", "--unfreeze", "/srv/data")
         until(lambda: "alarm-data-disk-slow" not in alarms(c, "node1"))

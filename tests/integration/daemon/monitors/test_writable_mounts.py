@@ -33,6 +33,7 @@ RUNNING, FAILED = OperationOutcome.RUNNING, OperationOutcome.FAILED
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setattr(write_probe, "WAIT_S", 60.0)  # the machine may be busy
+    monkeypatch.setattr(writable_mounts, "MIN_INTERVAL_NS", 0)
     image, directory = tmp_path / "image", tmp_path / "data"
     run("mkfs.ext4", "-q", "-m0", str(image), "8M")
     run("mount", "--mkdir", "-o", "loop", str(image), str(directory))
@@ -89,6 +90,15 @@ async def test_file_system_that_was_mounted_read_only_keeps_running(
     run("mount", "-o", "remount,ro", str(disk))
     await owner.run("start")
     assert await owner.run() is RUNNING and owner.list_conditions() == conditions
+
+
+async def test_healthy_file_system_is_not_written_by_every_monitor(disk: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(writable_mounts, "MIN_INTERVAL_NS", 3600 * SECOND)
+    owner = Owner(disk)
+    await owner.run()
+    run("mount", "-o", "remount,abort", str(disk))
+    assert await owner.run() is RUNNING
+    assert [await restarted.run() for restarted in [Owner(disk)] * 2] == [FAILED] * 2, "a failure is not cached"
 
 
 async def test_full_file_system_only_raises_an_alarm(disk: Path) -> None:
