@@ -20,6 +20,7 @@ from hbcore.host.storage.secret_files import write_secret
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster, RunResult
 from tests.support.cluster.queries import HBCORED, alarms, find_undo_id, until, write_file
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy", "setpriv")
 NODES = SERVER1, SERVER2, WITNESS = ("node1", "node2", "node3")
@@ -39,6 +40,9 @@ esac
 FAILING_SCRIPT = """#!/bin/sh
 case $1 in status) echo stopped ;; start) echo "client -u app -p$password: denied"; exit 1 ;; esac
 """
+IDLE_SCRIPT = """#!/bin/sh
+case $1 in start) touch /run/idle ;; stop) rm -f /run/idle ;; status) [ -e /run/idle ] && echo running ;; esac
+"""
 # A group whose check and hook print a secret.
 HBCORE_YAML = f"""schema: 1
 profile: vm
@@ -52,6 +56,12 @@ groups:
 """
 VAULT = f"ocf:test:vault::options={OPTIONS}::password=-"
 AS_NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
+# The source tree, which has this test's secrets, may be in /tmp too.
+PRINT_FILES = (
+    "sh",
+    "-c",
+    f"find /etc/ha.d /var/log /var/lib /run /tmp -path {ROOT} -prune -o -type f -exec cat {{}} +",
+)
 
 
 @pytest.fixture(scope="module")
@@ -62,7 +72,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)), 0o644)
     write_file(config / "haresources", f"{SERVER1} idle\n", 0o644)
     write_file(config / "hbcore.yaml", HBCORE_YAML, 0o644)
-    write_file(config / "resource.d/idle", "#!/bin/sh\ncase $1 in status) echo stopped ;; esac\n", 0o755)
+    write_file(config / "resource.d/idle", IDLE_SCRIPT, 0o755)
     write_file(config / "authkeys", AUTHKEYS)
     write_file(config / "resource.d/leaky", FAILING_SCRIPT, 0o755)
     write_file(config / "ocf/resource.d/test/vault", OCF_AGENT, 0o755)
@@ -131,7 +141,7 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
     assert "check-****" in outputs["status --json"] and "hook-****" in outputs["events --json"]
     for node in NODES:
         outputs[f"API of {node}"] = json.dumps([c.status(node), c.call_api(node, "events", 10)])
-        files = c.run(node, *AS_NOBODY, "grep", "-rsh", "", "/etc/ha.d", "/var/log", "/var/lib", "/run", "/tmp").out
+        files = c.run(node, *AS_NOBODY, *PRINT_FILES).out
         assert "denied" in files and "leaky" not in files, "the scripts are readable, but not the configuration"
         outputs[f"readable on {node}"] = files
         # Even among the private files, only the secrets themselves and the test agent's log contain one.
