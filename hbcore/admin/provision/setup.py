@@ -182,7 +182,7 @@ def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Mess
 
 def _refuse_database(finding: DoctorFinding) -> DoctorFinding:
     """Refuse a new database without storage. The usual advice names an option that setup does not have."""
-    return replace(finding, severity=Severity.ERROR, text=coded("setup-database"))
+    return DoctorFinding(finding.node, Severity.ERROR, "setup-database", "")
 
 
 def _find_assumed_exclusivity(options: SetupOptions, files: FileContents) -> AssumedExclusivity | None:

@@ -120,7 +120,7 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     offered = node1.run(f"{sys.executable} -c '{LIST_USABLE_SERVICES}'").split()
     assert f"systemd:{unit}" in offered and "systemd:postgresql" not in offered
     refused = admin.run_json("cluster", "setup", "node1", "node2", "--service", "postgresql", "--yes", code=1)
-    assert unit in list_findings(refused)["unit-wrapper"] and "database-without-storage" in list_findings(refused)
+    assert unit in list_findings(refused)["unit-wrapper"] and "setup-database" in list_findings(refused)
     admin.run(*SETUP, "node1", "node2", "--yes")
     node1.run("mkdir -p /etc/ha.d/resource.d && ln -s /etc/init.d/postgresql /etc/ha.d/resource.d/")
     for spec in ("systemd:postgresql", "postgresql.service", "lsb:postgresql", "postgresql"):
