@@ -189,7 +189,8 @@ def _signal_holders(mounts: Collection[Mount], names: Collection[str]) -> None:
     for pid in {int(name) for name in os.listdir("/proc") if name.isdigit()} - {1, os.getpid()}:
         with suppress(OSError):  # it has exited
             if _is_holder(pid, mounts, sockets):
-                print(f"sending {' '.join(names)} to process {pid} ({Path(f'/proc/{pid}/comm').read_bytes()[:-1]!r})")
+                program = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
+                print(f"sending {' '.join(names)} to process {pid} ({program})")
                 for number in signals:
                     os.kill(pid, number)
 
