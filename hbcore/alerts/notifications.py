@@ -25,7 +25,8 @@ from hbcore.api.analysis.alarms import (
     UNAVAILABLE_CODES,
     get_alarm_kind,
 )
-from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident
+from hbcore.api.analysis.incident_grouping import SAME_FAULT_S
+from hbcore.api.analysis.incidents import Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
 from hbcore.api.errors import make_message

@@ -11,7 +11,8 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
-from hbcore.api.analysis.incidents import FAILURE_EVENTS, Incident, list_incidents
+from hbcore.api.analysis.incident_findings import FAILURE_EVENTS
+from hbcore.api.analysis.incidents import Incident, list_incidents
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.analysis.risks import (
     UNFENCED_NODE,

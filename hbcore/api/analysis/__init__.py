@@ -4,5 +4,6 @@
 `split_brain_advice` turns into alarms and recovery options. `status_delta` computes and applies the differences between
 statuses, in which the history is stored. `summary` derives the values in the status tables of hbctl and the TUI,
 and `replicas` those about DRBD. `outages` finds in the events when each group was down, after `clocks` has
-aligned their times. `event_filter` selects events.
+aligned their times. `event_filter` selects events. `incidents` groups the problems by cause, with the help of the
+`incident_*` modules.
 """

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from msgspec.structs import replace
 
-from hbcore.api.analysis.incidents import FAILURE_EVENTS
+from hbcore.api.analysis.incident_findings import FAILURE_EVENTS
 from hbcore.api.client.connection import ApiClient
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.agents import JournalExcerpt, JournalParams

@@ -7,7 +7,8 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.event_filter import SEVERITIES, select_related_events
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.analysis.incidents import Incident, NextAction, build_status_document, list_incidents
+from hbcore.api.analysis.incident_advice import NextAction
+from hbcore.api.analysis.incidents import Incident, build_status_document, list_incidents
 from hbcore.api.analysis.outages import (
     Outage,
     OutageStep,

@@ -1,6 +1,7 @@
 """Messages of incidents: their titles, their effect on the groups, their impact and the next action.
 
-A title must fit in `hbcore.api.analysis.incidents.MAX_TITLE_CELLS` in every language, with names of seven cells.
+A title must fit in `hbcore.api.analysis.incident_titles.MAX_TITLE_CELLS` in every language, with names of seven
+cells.
 """
 
 MESSAGES: dict[str, str] = {

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from hbcore.alerts.notifications import Notification, NotificationTable, update_notifications
 from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, Incident, list_incidents
+from hbcore.api.analysis.incident_titles import MAX_TITLE_CELLS
+from hbcore.api.analysis.incidents import Incident, list_incidents
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus

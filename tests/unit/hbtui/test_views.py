@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from rich.cells import cell_len
 
-from hbcore.api.analysis.incidents import MAX_TITLE_CELLS
+from hbcore.api.analysis.incident_titles import MAX_TITLE_CELLS
 from hbcore.api.analysis.summary import count_links
 from hbcore.api.client.public import format_applying, list_incidents
 from hbcore.api.schema.actions import PlannedEffect

@@ -16,7 +16,9 @@ from hbcore.alerts.compose import compose_alert
 from hbcore.alerts.notifications import update_notifications
 from hbcore.api.analysis.alarms import ALARMS, make_alarm
 from hbcore.api.analysis.cluster_view import MAX_WITNESS_ALARMS, PeerStatus, merge_statuses
-from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
+from hbcore.api.analysis.incident_grouping import REPAIRED_RETENTION_S
+from hbcore.api.analysis.incident_titles import MAX_TITLE_CELLS, NAME_LIMITS
+from hbcore.api.analysis.incidents import Incident, list_incidents
 from hbcore.api.analysis.node_losses import find_node_losses
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
