@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis import incidents
+from hbcore.api.analysis import incident_advice, incidents
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.engine import controller
 from hbcore.model.config import SECOND, ClusterConfig
@@ -93,7 +93,7 @@ def test_r2_fires_if_the_advice_ignores_the_loss_of_quorum(monkeypatch: pytest.M
         machine.power_off()
     world.run(2)
     assert find_violated_rules(world) == set()
-    monkeypatch.setattr(incidents, "_STEPS_THAT_NEED_QUORUM", ())
+    monkeypatch.setattr(incident_advice, "_STEPS_THAT_NEED_QUORUM", ())
     assert find_violated_rules(world) == {"R2"}
 
 
