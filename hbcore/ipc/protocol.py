@@ -191,6 +191,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
 
     `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`), `timers`, `links`, `keys`
     and `watchdog` describe that configuration. The last three are empty if its release does not report them.
+    `state_format` is the newest format of the state file that it can read.
     """
 
     version: int
@@ -203,6 +204,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     links: tuple[LinkConfig, ...] = ()
     keys: Keyring | None = None
     watchdog: str = ""
+    state_format: int = 1
 
 
 class HandoverState(Struct, frozen=True, tag="handover-state"):

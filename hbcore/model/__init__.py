@@ -8,6 +8,7 @@ which the daemon executes. Nodes exchange their state in `heartbeat` messages, s
     effects         Outputs of the engine, and the state that is stored on disk
     commands        Operator commands and their plans
     heartbeat       Contents and size limits of a heartbeat
+    stored_format   Format numbers and migrations of stored data
     keys            Authentication keys
     timing          Timing profiles and lease arithmetic
     serial_timing   Capacity of serial links

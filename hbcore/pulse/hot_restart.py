@@ -16,6 +16,7 @@ from hbcore import python_argv
 from hbcore.host.process import instance_lock, realtime
 from hbcore.host.process.spawn import spawn
 from hbcore.host.sd_notify import SystemdNotifier
+from hbcore.host.storage.node_state import STATE_FORMAT
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
 from hbcore.model.keys import Keyring
@@ -63,6 +64,8 @@ class HotRestart:
                 case protocol.SuccessorReady():
                     if message.version != protocol.VERSION:
                         return "reload-incompatible-version"
+                    if message.state_format < STATE_FORMAT:  # its daemon would refuse the file, and never start
+                        return "reload-older-release"
                     if message.cluster != config.cluster or message.node != node:
                         return "reload-name-changed"
                     if config.watchdog not in ("", message.watchdog):  # it stays armed, and nobody would feed it
@@ -119,6 +122,7 @@ def receive_handover(
                 config.links,
                 keys,
                 config.watchdog,
+                STATE_FORMAT,
             )
         )
         sock.setblocking(True)

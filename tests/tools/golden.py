@@ -59,11 +59,12 @@ from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.links.heartbeats import ALL_OVERRIDES
 from tests.support.paths import ROOT
-from tests.tools import interfaces, wire_format
+from tests.tools import interfaces, stored_layouts, wire_format
 
 GOLDEN_DIR = ROOT / "tests/data/golden"
 INTERFACES_FILE = "interfaces.txt"  # unlike FILES, it is not compared exactly; see `interfaces`
 WIRE_FILE = "wire.txt"  # only grows within a wire version; see `wire_format`
+STORED_FILE = "stored.txt"
 
 GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
@@ -304,14 +305,17 @@ def collect_wire_facts(recorded: wire_format.Facts) -> wire_format.Facts:
 
 
 def main(directory: Path = GOLDEN_DIR) -> None:
-    """Rewrite all golden files, or exit if a format has changed incompatibly under the same wire version."""
+    """Rewrite all golden files, or exit if a format has changed without a new wire version or format number."""
     recorded = wire_format.parse((directory / WIRE_FILE).read_text(encoding="utf-8"))
     facts = collect_wire_facts(recorded)
     if problems := wire_format.find_incompatibilities(recorded, facts):
         sys.exit("\n".join((*problems, wire_format.ADVICE)))
+    if changed := stored_layouts.find_unnumbered_changes((directory / STORED_FILE).read_text(encoding="utf-8")):
+        sys.exit("\n".join((*changed, stored_layouts.ADVICE)))
     files: dict[str, Callable[[], Iterable[str]]] = {
         **FILES,
         INTERFACES_FILE: interfaces.format_names,
+        STORED_FILE: stored_layouts.format_lines,
         WIRE_FILE: partial(wire_format.format_lines, facts),
     }
     for name, lines in files.items():

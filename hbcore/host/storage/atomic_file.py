@@ -1,8 +1,9 @@
 """Atomic, durable file writes that survive a crash of the daemon or the machine.
 
 A reader sees either the complete old content or the complete new content. `write` wraps its payload in the JSON
-envelope `{"format": N, "checksum": SHA-256 of the payload's bytes, "payload": ...}`. A damaged file is never silently
-treated as missing: `read` raises an error, and `read_or_quarantine` renames the file and reports it.
+envelope `{"format": N, "checksum": SHA-256 of the payload's bytes, "payload": ...}`. The checksum tells a damaged
+file from an intact one that this release cannot decode. Neither is treated as missing: `read` raises an error for both,
+and `read_or_quarantine` renames only a damaged file, and reports it.
 """
 
 from __future__ import annotations
@@ -20,6 +21,9 @@ from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
+
+from hbcore.model import stored_format
+from hbcore.model.stored_format import Migrations
 
 MAX_BYTES = 4 * 1024 * 1024  # normal files have a few kilobytes; one above this limit counts as damaged
 DAMAGED_SUFFIX = ".damaged-"
@@ -63,8 +67,14 @@ class NewerFormatError(StateFileError):
     code = "state-newer-format"
 
 
+class UndecodableFileError(StateFileError):
+    """An intact file whose layout this release does not know. The build that has written it can still read it."""
+
+    code = "state-undecodable"
+
+
 class DamagedFileError(StateFileError):
-    """A file with an invalid envelope, a wrong checksum or a payload of the wrong type."""
+    """A file with an invalid envelope or a wrong checksum."""
 
     code = "state-damaged"
 
@@ -115,12 +125,15 @@ def write(path: Path, format: int, payload: object, *, reserve: bool = False) ->
     (_write_reserved if reserve else write_bytes)(path, data)
 
 
-def read(path: Path, format: int, type: type[T]) -> T | None:
-    """Return the payload of a file stored by `write`, decoded as `type`, or None if the file does not exist.
+def read(path: Path, format: int, type: type[T], migrations: Migrations | None = None) -> T | None:
+    """Return the payload of a file stored by `write`, or None if the file does not exist.
+
+    `type` has the layout of `format`, and `migrations` lead to that from the earlier formats.
 
     Raises:
         NewerFormatError: The file's format is newer than `format`.
-        DamagedFileError: The file is damaged, or its format is older than `format`.
+        UndecodableFileError: The file is intact, but its payload cannot be decoded.
+        DamagedFileError: The file is damaged.
         UnreadableFileError: The file cannot be read.
     """
     data = _read_bytes(path)
@@ -132,18 +145,20 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
         raise DamagedFileError(path, reason=_format_error(error)) from None
     if envelope.format > format:  # checked first: a newer format may use another kind of checksum
         raise NewerFormatError(path, found=str(envelope.format), known=str(format))
-    if envelope.format < format:
+    if envelope.format < 1:
         raise DamagedFileError(path, reason=f"unknown format {envelope.format}")
     raw = bytes(envelope.payload)
     if envelope.checksum != _compute_checksum(raw):
         raise DamagedFileError(path, reason="checksum")
     try:
-        return msgspec.json.decode(raw, type=type)
-    except DECODE_ERRORS as error:
-        raise DamagedFileError(path, reason=_format_error(error)) from None
+        return stored_format.decode(raw, type, envelope.format, format, migrations or {})
+    except stored_format.FormatError as error:
+        raise UndecodableFileError(path, reason=_format_error(error)) from None
 
 
-def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, QuarantinedFile | None]:
+def read_or_quarantine(
+    path: Path, format: int, type: type[T], unix_s: int, migrations: Migrations | None = None
+) -> tuple[T | None, QuarantinedFile | None]:
     """Read a file like `read`, but move a damaged file aside and treat it as missing.
 
     If the disk is not writable, the damaged file stays in place. `unix_s` is the current time, for the new file name.
@@ -152,12 +167,11 @@ def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> t
         The payload or None, and a description of the damaged file or None.
 
     Raises:
-        NewerFormatError: The file's format is newer than `format`.
-        UnreadableFileError: The file cannot be read.
+        StateFileError: The file is not known to be damaged, but cannot be read or decoded. It stays in place.
         OSError: The file could not be moved for another reason than an unwritable disk.
     """
     try:
-        return read(path, format, type), None
+        return read(path, format, type, migrations), None
     except DamagedFileError as damage:
         try:
             moved_to = _quarantine(path, unix_s)

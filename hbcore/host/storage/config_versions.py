@@ -24,9 +24,10 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from hbcore.host.storage import atomic_file, config_modes
+from hbcore.host.storage.earlier_formats import BYTES_MIGRATIONS, PENDING_MIGRATIONS, VERSION_MIGRATIONS
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import derive_lineage, is_ancestor
 from hbcore.model.override import Override
@@ -38,7 +39,7 @@ MAX_VERSIONS = 50
 MAX_FILE_BYTES = 64 * 1024
 MAX_LDIRECTORD_CF_BYTES = 256 * 1024
 DISCARDED_SUFFIX = ".discarded"  # for the copy of an edited file that an operator replaces
-FORMAT = 2
+FORMAT = 3
 VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
 _PREPARED_PREFIX = "prepared-"
@@ -135,10 +136,6 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         return replace(self, parent_number=previous.number)
 
 
-class _ForeignVersion(StoredVersion, frozen=True, kw_only=True):
-    overrides: Any = ()  # in the format of another wire version
-
-
 class StoreSnapshot(msgspec.Struct, frozen=True):
     """The history and the files, with no commit in between.
 
@@ -223,7 +220,7 @@ class VersionStore:
         The result is None until this node has met a peer, and if the record is unreadable.
         """
         try:
-            return atomic_file.read(self._versions_dir / _ACCEPTED_FILE, FORMAT, bytes)
+            return atomic_file.read(self._versions_dir / _ACCEPTED_FILE, FORMAT, bytes, BYTES_MIGRATIONS)
         except atomic_file.StateFileError:
             return None
 
@@ -250,17 +247,9 @@ class VersionStore:
         return signature
 
     def read_version(self, number: int) -> StoredVersion | None:
-        """Return a stored version, or None if it is missing or unreadable.
-
-        Overrides that an incompatible build has written are dropped, as those of the state file are. The files must
-        survive such an upgrade, or hbcored would start with an older version and take the later groups for new ones.
-        """
-        path = self.get_path(number)
+        """Return a stored version, or None if it is missing or unreadable."""
         with contextlib.suppress(atomic_file.StateFileError):
-            return atomic_file.read(path, FORMAT, StoredVersion)
-        with contextlib.suppress(atomic_file.StateFileError):
-            if foreign := atomic_file.read(path, FORMAT, _ForeignVersion):
-                return StoredVersion(**asdict(foreign) | {"overrides": ()})
+            return atomic_file.read(self.get_path(number), FORMAT, StoredVersion, VERSION_MIGRATIONS)
         return None
 
     def list_versions(self) -> list[StoredVersion]:
@@ -318,7 +307,7 @@ class VersionStore:
         copies = []
         for path in self._versions_dir.glob(f"{_PREPARED_PREFIX}{number}-*"):
             with contextlib.suppress(atomic_file.StateFileError):
-                copies.append(atomic_file.read(path, FORMAT, bytes))
+                copies.append(atomic_file.read(path, FORMAT, bytes, BYTES_MIGRATIONS))
         return [data for data in copies if data]
 
     def _remove_prepared(self, up_to: float = math.inf) -> None:
@@ -474,7 +463,7 @@ class VersionStore:
 
     def _apply_pending(self) -> None:
         try:
-            pending = atomic_file.read(self._versions_dir / _PENDING_FILE, FORMAT, _PendingCommit)
+            pending = atomic_file.read(self._versions_dir / _PENDING_FILE, FORMAT, _PendingCommit, PENDING_MIGRATIONS)
         except atomic_file.DamagedFileError:  # the files that it has replaced count as edited by hand
             (self._versions_dir / _PENDING_FILE).unlink()
             return

@@ -20,10 +20,11 @@ import msgspec
 
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import QuarantinedFile
+from hbcore.host.storage.earlier_formats import STATE_MIGRATIONS
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.effects import StoredGroup, StoredState
 
-STATE_FILE, STATE_FORMAT = "state.json", 1
+STATE_FILE, STATE_FORMAT = "state.json", 2
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
 LAST_SERVED_FILE = "last-served.json"  # see `hbcore.daemon.monitors.last_served`
 WRITE_TIMEOUT_S = 2.0  # the longest that a stalled disk may delay startup
@@ -36,11 +37,17 @@ def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | N
     A missing or damaged file yields an empty state.
 
     Raises:
-        StateFileError: The file is unreadable or has a newer format.
+        StateFileError: The file is unreadable, or intact but in a format that this release cannot decode.
         OSError: A damaged file could not be moved aside.
     """
-    stored, quarantined = atomic_file.read_or_quarantine(directory / STATE_FILE, STATE_FORMAT, StoredState, unix_s)
+    path = directory / STATE_FILE
+    stored, quarantined = atomic_file.read_or_quarantine(path, STATE_FORMAT, StoredState, unix_s, STATE_MIGRATIONS)
     return stored or StoredState(), quarantined
+
+
+def read(directory: Path) -> StoredState | None:
+    """Return the engine's stored state without changing the file, or None if it is missing. Raises StateFileError."""
+    return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState, STATE_MIGRATIONS)
 
 
 def replace_lost_state(
@@ -74,7 +81,7 @@ def clear_overrides(directory: Path) -> None:
         OSError: The write failed.
     """
     with contextlib.suppress(atomic_file.StateFileError):
-        stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState)
+        stored = read(directory)
         if stored is not None:
             cleared = msgspec.structs.replace(
                 stored, overrides=(), newest_version=ConfigVersion(), has_compared_homes=False
@@ -85,7 +92,7 @@ def clear_overrides(directory: Path) -> None:
 def peek(directory: Path) -> StoredState:
     """Return the engine's stored state without changing the file. It is empty if the file cannot be read."""
     try:
-        return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState) or StoredState()
+        return read(directory) or StoredState()
     except atomic_file.StateFileError:
         return StoredState()
 

@@ -119,7 +119,9 @@ MESSAGES: dict[str, str] = {
     "respawn-not-run": "{program} could not be run as {user}: {error}",
     "state-newer-format": "{path} was written by a newer version of hbcored (format {found}, supported: {known}) and "
     "will not be read or modified",
-    "state-damaged": "{path} is corrupt or from an incompatible version ({reason}) and was saved as {backup_path}. "
+    "state-undecodable": "{path} is intact, but this version of hbcored cannot decode it ({reason}). It will not be "
+    "modified",
+    "state-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. "
     "Group ownership, the settings last agreed with the peer, overrides that no other node has (standby, maintenance, "
     "moved and stopped groups) and failback counts were lost",
     "incarnation-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. The incarnation number (start "

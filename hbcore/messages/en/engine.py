@@ -741,6 +741,8 @@ MESSAGES: dict[str, str] = {
     "reload`",
     "reload-incompatible-version": "reload refused: the new hbcored is incompatible with the running one. Run `hbctl "
     "cluster stop --all`, install the new version on every node, and run `hbctl cluster start --all`",
+    "reload-older-release": "reload refused: the new hbcored is an older release, which cannot read the stored state. "
+    "The running one continues. Install the newer release again",
     "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
     "start hbcored",
     "reload-watchdog-changed": "reload refused: ha.cf no longer names the armed watchdog, which would reset this node. "

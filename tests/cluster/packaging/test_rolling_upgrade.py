@@ -1,4 +1,4 @@
-"""Rolling upgrades and downgrades between the latest release (tests/data/upgrade-baseline) and the working tree.
+"""Rolling upgrades from the latest release (tests/data/upgrade-baseline) to the working tree.
 
 Judged by the client and by a capture on the switch.
 """
@@ -121,17 +121,20 @@ def replace_pulse(c: Cluster, node: str) -> None:
     assert_no_event(c, other, ALARMING, after)
 
 
-def test_upgrade_and_downgrade_lose_no_requests(releases: Releases) -> None:
+def test_upgrade_and_refused_downgrade_lose_no_requests(releases: Releases) -> None:
     with Cluster(command=releases.command) as c:
         c.start()
         reset_cluster(c)
         started_at = time.monotonic()
         with assert_no_split_brain(c):
-            for former in (False, True):
-                for node in ("node2", "node1"):
-                    releases.install(HOST[node], former=former)
-                    replace_pulse(c, node)
-                    assert c.status(node)["version"] == (BASELINE_VERSION if former else __version__)
+            for node in ("node2", "node1"):
+                releases.install(HOST[node], former=False)
+                replace_pulse(c, node)
+                assert c.status(node)["version"] == __version__
+            releases.install(HOST["node1"], former=True)
+            c.kill("node1", "pulse", "USR2")
+            wait_event(c, "node1", "reload-older-release", timeout=20)
+            assert c.status("node1")["version"] == __version__
         assert_nothing_lost(c.report(started_at))
 
 

@@ -28,7 +28,6 @@ from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest, store_prepared
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import (
-    FORMAT,
     ConcurrentChangeError,
     StoredVersion,
     VersionStore,
@@ -38,6 +37,7 @@ from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.effects import StoredState
+from hbcore.model.override import StopOverride
 from hbcore.paths import get_state_dir
 
 TEXTS = {
@@ -68,14 +68,15 @@ def commit_change(store: VersionStore) -> ConfigVersion:
     return version.ref
 
 
-def test_version_survives_an_upgrade_that_cannot_read_its_overrides(store: VersionStore) -> None:
+def test_version_of_a_release_candidate_keeps_its_overrides(store: VersionStore) -> None:
     committed = commit_change(store)
     fields = msgspec.to_builtins(store.read_committed())
-    fields["overrides"] = [{"kind": "identity", "subject": "a1", "value": "b2", "version": 1}]  # wire version 2
-    atomic_file.write(store.get_path(committed.number), FORMAT, fields)
+    stop = {"kind": "run", "subject": "a1", "value": "stopped", "version": 1}
+    fields["overrides"] = [stop | {"at_s": 0, "expires_s": 0, "by": "", "reason": ""}]
+    atomic_file.write(store.get_path(committed.number), 2, fields)
     assert store.find_damaged_number() == 0
     assert store.read_committed().ref == committed
-    assert store.read_committed().overrides == ()
+    assert store.read_committed().overrides == (StopOverride("a1", version=1),)
 
 
 @pytest.mark.parametrize("is_edited", [False, True])

@@ -13,6 +13,7 @@ import pytest
 
 from hbcore.cli.hbcored import build_parser
 from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
+from hbcore.host.storage.node_state import STATE_FORMAT
 from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.pulse.hot_restart import HotRestart
@@ -44,6 +45,7 @@ def test_successor_inherits_the_node_name_only_if_it_was_explicit(monkeypatch: p
         ({}, "", ""),
         ({"version": protocol.VERSION + 1}, "", "reload-incompatible-version"),
         ({"version": protocol.VERSION + 1, "groups": [GROUP]}, "", "reload-incompatible-version"),
+        ({"state_format": STATE_FORMAT - 1}, "", "reload-older-release"),
         ({"cluster": "another"}, "", "reload-name-changed"),
         ({"node": "node2"}, "", "reload-name-changed"),
         ({"watchdog": "/dev/watchdog"}, "", ""),
@@ -70,6 +72,7 @@ def test_successor_with_another_version_name_or_watchdog_is_rejected(
         "groups": [],
         "voters": CONFIG.voters,
         "digest": 1,
+        "state_format": STATE_FORMAT,
     }
     successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields, **differences}))
     running = msgspec.structs.replace(CONFIG, watchdog=old_watchdog)

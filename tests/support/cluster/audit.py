@@ -19,7 +19,6 @@ from hbcore.api.schema.events import HistoryRecord
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state
-from hbcore.model.effects import StoredState
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, alarms, group_status, has_address, until, web_pids
 
@@ -104,7 +103,7 @@ class Auditor:
     @staticmethod
     def _check_state_files(directory: Path) -> None:
         assert {path.name for path in directory.iterdir()} <= KNOWN_STATE_FILES, list(directory.iterdir())
-        assert atomic_file.read(directory / node_state.STATE_FILE, node_state.STATE_FORMAT, StoredState) is not None
+        assert node_state.read(directory) is not None
         assert atomic_file.read(directory / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
         for segment in (directory / quota.HISTORY_DIR).iterdir():
             first_line, newline, _ = segment.read_bytes().partition(b"\n")

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 from hbcore.host.storage import atomic_file
+from hbcore.model.stored_format import Migrations
 
 
 class State(msgspec.Struct, frozen=True):
@@ -82,11 +83,25 @@ def test_invalid_envelope_is_damaged_not_absent(tmp_path: Path, text: str) -> No
         atomic_file.read(path, 1, State)
 
 
-def test_payload_of_the_wrong_type_is_damaged(tmp_path: Path) -> None:
+def test_payload_of_the_wrong_type_is_refused_and_kept(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, {"epoch": "seven"})
-    with pytest.raises(atomic_file.DamagedFileError):
-        atomic_file.read(path, 1, State)
+    with pytest.raises(atomic_file.UndecodableFileError):
+        atomic_file.read_or_quarantine(path, 1, State, 0)
+    assert list(tmp_path.iterdir()) == [path]
+
+
+def test_earlier_format_passes_through_the_rest_of_the_chain(tmp_path: Path) -> None:
+    path = tmp_path / "engine.json"
+    migrations: Migrations = {1: lambda old: {"era": old}, 2: lambda old: {"epoch": old["era"]}}
+    for number, payload in {1: 7, 2: {"era": 7}, 3: State(7)}.items():
+        atomic_file.write(path, number, payload)
+        assert atomic_file.read(path, 3, State, migrations) == State(7)
+    with pytest.raises(atomic_file.UndecodableFileError):  # the chain has a gap
+        atomic_file.read(path, 4, State, migrations)
+    atomic_file.write(path, 2, {"age": 7})
+    with pytest.raises(atomic_file.UndecodableFileError):
+        atomic_file.read(path, 3, State, migrations)
 
 
 def test_oversized_file_is_rejected_on_write_and_read(tmp_path: Path) -> None:

@@ -37,6 +37,7 @@ def valid_state_bytes() -> bytes:
 
 
 VALID = valid_state_bytes()
+FORMAT_KEY = b'"format":%d' % node_state.STATE_FORMAT
 TIMESTAMP = "20261126T131415Z"
 
 
@@ -60,8 +61,8 @@ DAMAGED = {
     "not UTF-8": VALID.replace(b'"checksum":"', b'"checksum":"\xff'),
     "brackets without end": b'{"format":1,"checksum":"","payload":' + DEEP_NESTING,
     "too large": VALID + b" " * atomic_file.MAX_BYTES,
-    "a format that never was": VALID.replace(b'"format":1', b'"format":0'),
-    "a negative format": VALID.replace(b'"format":1', b'"format":-9999999999999999'),
+    "a format that never was": VALID.replace(FORMAT_KEY, b'"format":0'),
+    "a negative format": VALID.replace(FORMAT_KEY, b'"format":-9999999999999999'),
 }
 
 
@@ -88,14 +89,14 @@ def test_damaged_file_is_quarantined_and_state_is_empty(tmp_path: Path, name: st
     assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # the next load is like a first start
 
 
-@pytest.mark.parametrize(
-    "payload", [b"7}", b'{"groups":' + DEEP_NESTING + b"]" * len(DEEP_NESTING) + b"}}", b'"\xff"}']
-)
-def test_invalid_payload_with_a_valid_checksum_is_quarantined(tmp_path: Path, payload: bytes) -> None:
+@pytest.mark.parametrize("payload", [b"7}", b'{"overrides":[{"type":"later-kind","subject":"db"}]}}', b'"\xff"}'])
+def test_invalid_payload_with_a_valid_checksum_is_refused_and_kept(tmp_path: Path, payload: bytes) -> None:
     raw = payload[:-1]
     head = b'{"format":1,"checksum":"' + atomic_file._compute_checksum(raw).encode() + b'","payload":'
     (tmp_path / "state.json").write_bytes(head + payload)
-    assert node_state.load(tmp_path, NOW)[1] is not None
+    with pytest.raises(atomic_file.StateFileError):
+        node_state.load(tmp_path, NOW)
+    assert os.listdir(tmp_path) == ["state.json"]
 
 
 def test_quarantine_never_overwrites_and_keeps_the_five_latest_files(tmp_path: Path) -> None:
@@ -115,7 +116,7 @@ def test_quarantine_never_overwrites_and_keeps_the_five_latest_files(tmp_path: P
 
 
 def test_newer_format_and_unreadable_file_raise_and_are_left_in_place(tmp_path: Path) -> None:
-    newer = VALID.replace(b'"format":1', b'"format":2')
+    newer = VALID.replace(FORMAT_KEY, b'"format":99')
     (tmp_path / "state.json").write_bytes(newer)
     with pytest.raises(atomic_file.NewerFormatError):
         node_state.load(tmp_path, NOW)
