@@ -20,7 +20,7 @@ from hbcore.api.schema.agents import (
     OutputParams,
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct
-from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment
+from hbcore.api.schema.events import ArchivePage, ArchiveParams, ClusterEvent, HistoryParams, HistorySegment
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.status import ClusterStatus
@@ -67,6 +67,9 @@ class ClusterBackend(Protocol):
 
         A backend without history leaves "history" out of `capabilities.queries`.
         """
+
+    async def get_archive(self, params: ArchiveParams) -> ArchivePage | msgspec.Raw:
+        """Return a page of archived events, possibly already encoded. It is available wherever `get_history` is."""
 
     async def list_agents(self, params: AgentsParams) -> list[str]:
         """Return the names of the installed agents that match `params`."""

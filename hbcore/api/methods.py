@@ -42,7 +42,15 @@ from hbcore.api.schema.changes import (
     QueryParams,
     RequestParams,
 )
-from hbcore.api.schema.events import ClusterEvent, EventsParams, HistoryParams, HistorySegment, RecoveryEventParams
+from hbcore.api.schema.events import (
+    ArchivePage,
+    ArchiveParams,
+    ClusterEvent,
+    EventsParams,
+    HistoryParams,
+    HistorySegment,
+    RecoveryEventParams,
+)
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
 from hbcore.api.schema.protocol import HelloParams, PingReply, ServerHello
 from hbcore.api.schema.replication import (
@@ -87,6 +95,7 @@ METHODS: dict[str, MethodSpec] = {
     "checks": MethodSpec(ChecksParams, list[CheckStatus], "viewer"),
     "directors": MethodSpec(DirectorsParams, list[LvsDirector], "viewer"),
     "history": MethodSpec(HistoryParams, HistorySegment, "viewer"),
+    "archive": MethodSpec(ArchiveParams, ArchivePage, "viewer"),
     "agents": MethodSpec(AgentsParams, list[str], "viewer"),
     "agent": MethodSpec(AgentParams, AgentDetails, "viewer"),
     "plan": MethodSpec(Action, ActionPlan, "viewer"),

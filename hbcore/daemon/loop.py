@@ -545,6 +545,7 @@ class DaemonLoop:
             self._network.close()
             self._disk.close()
             self._recorder.close()
+            self._history.stop()
 
     def _log_start(self) -> None:
         """Log this daemon's start, unless it is one step of a rollout, which has a single event for all nodes."""

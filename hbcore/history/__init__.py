@@ -1,7 +1,9 @@
 """The event log, and the status history and engine recordings that a node keeps on disk.
 
 Both backends use `event_log` and `store`. `event_log` has the recent events and writes them to the log.
-`store` writes status changes and events, which the API method "history" returns to hbctl and the TUI.
+`store` writes status changes and events to `segments`, which the API method "history" returns to the TUI. It then
+copies the events to an `archive`, which lasts longer and which the method "archive" returns. `records` has the format
+of both.
 
 `recorder` captures the input and output of every engine step for `hbctl replay`.
 `recording_format` encodes and decodes those files, and `recording_retention` decides which of them to keep.

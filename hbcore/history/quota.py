@@ -1,7 +1,7 @@
-"""The disk quota that the status history and the engine recordings share.
+"""The disk quota that the segments of the history, its archives and the engine recordings share.
 
 Together they use at most half of the space that is available to them, because the services and the node's persistent
-state are more important. The history takes priority over the recordings.
+state are more important. The archives take priority over the segments, and those over the recordings.
 """
 
 from __future__ import annotations
@@ -9,16 +9,19 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+from collections.abc import Mapping
 from pathlib import Path
 
-HISTORY_DIR, RECORDINGS_DIR = "history", "recordings"  # subdirectories of the state directory
-MAX_TOTAL_BYTES = 112 << 20  # history and recordings together
+# Subdirectories of the state directory. Those of the archives are named by `ArchiveName`.
+HISTORY_DIR, EVENTS_DIR, OUTAGES_DIR, RECORDINGS_DIR = "history", "events", "outages", "recordings"
+MAX_TOTAL_BYTES = 144 << 20  # all four together
 MAX_HISTORY_BYTES = 50 << 20
+MAX_ARCHIVE_BYTES = 16 << 20  # of each; about 55,000 events
 MIN_FREE_BYTES = 256 << 10  # below this, neither write nor prune: another process would take the freed space
 
 
 def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
-    """Return how many bytes `subdirectory`, which is HISTORY_DIR or RECORDINGS_DIR, may use now.
+    """Return how many bytes one of the four subdirectories may use now.
 
     Raises:
         OSError: The disk cannot be queried, or has less than MIN_FREE_BYTES free (ENOSPC).
@@ -27,22 +30,28 @@ def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
     free = disk.f_bavail * disk.f_frsize
     if free < MIN_FREE_BYTES:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(state_dir))
-    return split_quota(free, *(_directory_size(state_dir / name) for name in (HISTORY_DIR, RECORDINGS_DIR)))[
-        subdirectory
-    ]
+    names = (HISTORY_DIR, EVENTS_DIR, OUTAGES_DIR, RECORDINGS_DIR)
+    return split_quota(free, {name: _directory_size(state_dir / name) for name in names})[subdirectory]
 
 
-def split_quota(free: int, history: int, recordings: int) -> dict[str, int]:
-    """Divide the disk quota between the history and the recordings, and return the bytes by subdirectory name.
+def split_quota(free: int, sizes: Mapping[str, int]) -> dict[str, int]:
+    """Divide the disk quota, and return the bytes by subdirectory name.
 
     Args:
         free: The free space on the disk, in bytes.
-        history: The current size of the history, in bytes.
-        recordings: The current size of the recordings, in bytes.
+        sizes: The current size of each subdirectory, in bytes.
     """
-    total = min(MAX_TOTAL_BYTES, (free + history + recordings) // 2)
-    history_quota = min(MAX_HISTORY_BYTES, total)
-    return {HISTORY_DIR: history_quota, RECORDINGS_DIR: total - min(history, history_quota)}
+    total = min(MAX_TOTAL_BYTES, (free + sum(sizes.values())) // 2)
+    archive_quota = min(MAX_ARCHIVE_BYTES, total // 4)  # on a small disk, half is left for the segments
+    # An archive exceeds its quota while the segments of its files exist. Its whole size counts, so that those go.
+    rest = max(0, total - sizes[EVENTS_DIR] - sizes[OUTAGES_DIR])
+    history_quota = min(MAX_HISTORY_BYTES, rest)
+    return {
+        EVENTS_DIR: archive_quota,
+        OUTAGES_DIR: archive_quota,
+        HISTORY_DIR: history_quota,
+        RECORDINGS_DIR: rest - min(sizes[HISTORY_DIR], history_quota),
+    }
 
 
 def _directory_size(directory: Path) -> int:

@@ -1,11 +1,10 @@
-"""Store this node's status changes and the events of all nodes on disk, for 30 days.
+"""Record this node's status changes and the events of all nodes, and answer queries about them.
 
-The history is a series of segment files in STATE/history, with one `HistoryRecord` per line. Each segment starts with a
-full status and is deleted as a whole. `hbcore.api.analysis.status_delta` defines what counts as a change. The node has
-watched the cluster from a segment's first record to its last, and may not have between segments.
+Records are appended to a segment (`segments`). `hbcore.api.analysis.status_delta` defines what counts as a change. Once
+a segment is closed, its events are copied to the archives (`archive`), and only then may it be deleted.
 
-Only background threads wait for the disk. If a write fails, its records are lost and a new segment starts later. A
-segment that was cut off by a power failure is readable up to the damage.
+Only background threads wait for the disk: one appends, and another reads, archives and prunes. If a write fails, its
+records are lost and a new segment starts later. The time between the two is then a gap in the history.
 """
 
 from __future__ import annotations
@@ -16,31 +15,39 @@ import os
 import time
 import traceback
 from collections import deque
-from collections.abc import Callable, Iterator
-from itertools import pairwise
+from collections.abc import Callable
 from pathlib import Path
+from typing import get_args
 
 import msgspec
+from msgspec.structs import replace
 
 from hbcore.api.analysis import status_delta
 from hbcore.api.errors import ControlError
-from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment, StatusDelta
+from hbcore.api.schema.events import (
+    ArchiveName,
+    ArchivePage,
+    ArchiveParams,
+    ClusterEvent,
+    HistoryRecord,
+    HistorySegment,
+    StatusDelta,
+)
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.history import quota
+from hbcore.history import quota, records, segments
+from hbcore.history.archive import Archive
 from hbcore.host.process import async_writer, threads
 
 BOOT_MARKER_NAME = "history.boot"  # in the runtime directory, which is empty after a boot
-RETENTION_S = 30 * 86400.0
-SEGMENT_BYTES, SEGMENT_DURATION_S = 256 << 10, 86400.0  # limits of a segment; a large status raises the size limit
-DISK_BLOCK_BYTES = 4096  # the minimum space that a file occupies
 IDLE_SAMPLE_INTERVAL_S, ALARM_SAMPLE_INTERVAL_S = 30.0, 10.0  # when nothing has changed
 MAX_SAMPLE_GAP_S = 2 * IDLE_SAMPLE_INTERVAL_S  # a longer one means that the machine was paused or suspended
+MARK_INTERVAL_S = 300.0  # an idle node notes that it is still watching, which bounds the gap before a power loss
 MAX_PENDING_EVENTS = 1000
 SETTLE_TIME_S = 3.0  # keep sampling this long after a change, to catch its consequences
 WRITE_RETRY_DELAY_S = 60.0
 SYNC_DELAY_S = 3.0  # after the last change, so that urgent writes get the disk first
 READ_TIMEOUT_S = 5.0
-MAX_RECENT_EVENTS, MAX_RECENT_SEGMENTS = 500, 8  # limits for reloading events at startup
+ARCHIVE_BATCH_BYTES = 2 << 20  # of segments; queries get their turn between two batches
 _SNAPSHOT_MARKER = b'"snapshot":{'
 
 
@@ -53,6 +60,7 @@ class HistoryStore:
 
     def __init__(self, node: str, state_dir: Path, runtime_dir: Path) -> None:
         self.node = node
+        self._state_dir = state_dir
         self._directory = state_dir / quota.HISTORY_DIR
         marker = runtime_dir / BOOT_MARKER_NAME
         self._booted = not marker.exists()
@@ -61,15 +69,18 @@ class HistoryStore:
         self._writer = async_writer.AsyncWriter(self._write_line, self._on_lines_dropped)
         self._reader = threads.start_pool(1, "history")
         self._fd = -1
+        self._path: Path | None = None  # of the segment that was opened last
         self._status: ClusterStatus | None = None  # last recorded; None forces a new segment
         self._pending_events: deque[HistoryRecord] = deque(maxlen=MAX_PENDING_EVENTS)  # waiting for a segment
         self._generation = -1
         self._has_new_event = False  # since the last sample
         self._sampled_at = self._failed_at = self._segment_started_at = float("-inf")  # monotonic seconds
-        self._changed_at = float("-inf")  # monotonic seconds
+        self._changed_at = self._marked_at = float("-inf")  # monotonic seconds
         self._write_failed = False  # records were lost, so later deltas would be invalid; set by the writer
         self._segment_bytes = self._max_segment_bytes = 0  # current size and limit of this segment
         self._unsynced = False
+        self._archive_at = float("inf")  # monotonic seconds
+        self._is_stopped = False
 
     def record_event(self, event: ClusterEvent) -> None:
         """Record an event from any node. It is held in memory while no segment is open."""
@@ -99,6 +110,9 @@ class HistoryStore:
             self._status = None
             self._failed_at = now
             self._write_failed = False
+        if now >= self._archive_at:
+            self._archive_at = float("inf")
+            self._start_archiving()
         alarmed = self._status is None or bool(self._status.alarms)
         idle = generation == self._generation and not self._has_new_event and now - self._changed_at > SETTLE_TIME_S
         if idle and now - self._sampled_at < (ALARM_SAMPLE_INTERVAL_S if alarmed else IDLE_SAMPLE_INTERVAL_S):
@@ -114,9 +128,9 @@ class HistoryStore:
         current = status_delta.stabilize(get_status(), self._status)
         if (
             self._status is None
-            or current.at - self._status.at > MAX_SAMPLE_GAP_S
+            or abs(current.at - self._status.at) > MAX_SAMPLE_GAP_S
             or self._segment_bytes > self._max_segment_bytes
-            or now - self._segment_started_at > SEGMENT_DURATION_S
+            or now - self._segment_started_at > segments.SEGMENT_DURATION_S
         ):
             self._start_segment(current, now)
         else:
@@ -127,23 +141,30 @@ class HistoryStore:
             else:
                 if delta is not None:
                     self._changed_at = now
-                    self._append_record(HistoryRecord(at=current.at, changes=delta))
+                if delta is not None or now - self._marked_at >= MARK_INTERVAL_S:
+                    self._marked_at = now
+                    self._append_record(HistoryRecord(at=current.at, changes=delta or StatusDelta()))
         self._status = current
 
     def _start_segment(self, status: ClusterStatus, now: float) -> None:
-        if self._status is not None:  # an empty change marks how far the previous segment reaches
-            was_watching = status.at - self._status.at <= MAX_SAMPLE_GAP_S
-            self._append_record(HistoryRecord(at=status.at if was_watching else self._status.at, changes=StatusDelta()))
+        self._mark_end(status.at)
         self._segment_bytes = 0
-        self._segment_started_at = now
+        self._segment_started_at = self._marked_at = now
+        self._archive_at = min(self._archive_at, now + SYNC_DELAY_S)
         self._append_record(HistoryRecord(at=status.at, snapshot=status, booted=self._booted))
-        self._max_segment_bytes = max(SEGMENT_BYTES, 3 * self._segment_bytes)
+        self._max_segment_bytes = max(segments.SEGMENT_BYTES, 3 * self._segment_bytes)
         self._booted = False
         while self._pending_events:
             self._append_record(self._pending_events.popleft())
 
+    def _mark_end(self, at: float) -> None:
+        """Note with an empty change how far the segment reaches: until `at`, unless the machine or its clock jumped."""
+        if self._status is not None:
+            was_watching = abs(at - self._status.at) <= MAX_SAMPLE_GAP_S
+            self._append_record(HistoryRecord(at=at if was_watching else self._status.at, changes=StatusDelta()))
+
     def _append_record(self, record: HistoryRecord) -> None:
-        line = msgspec.json.encode(record) + b"\n"
+        line = records.encode_line(record)
         self._segment_bytes += len(line)
         self._unsynced = True
         self._writer.put(line)
@@ -151,17 +172,24 @@ class HistoryStore:
     def _on_lines_dropped(self, count: int) -> bytes:
         """Note that a stalled disk caused lines to be dropped, and return a line to mark the gap.
 
-        The line is not valid JSON, so readers stop there.
+        The line is not valid JSON, so it counts as a damaged record.
         """
         self._write_failed = True
         return b"lost\n"
+
+    def stop(self) -> None:
+        """Record that the node has watched until now, and begin no more background work. Call this before exiting."""
+        self._is_stopped = True
+        if not self._write_failed:
+            self._mark_end(time.time())
 
     def flush(self, timeout_s: float) -> bool:
         """Wait up to `timeout_s` for the queued records to be written, and return True if they have been."""
         return self._writer.flush(timeout_s)
 
     def close(self, timeout_s: float) -> bool:
-        """Wait up to `timeout_s` for reads in progress, and return True if they have finished."""
+        """Call `stop`, wait up to `timeout_s` for reads in progress, and return True if they have finished."""
+        self.stop()
         return threads.wait_until_idle(self._reader, timeout_s)
 
     async def read(self, at: float) -> msgspec.Raw:
@@ -170,9 +198,20 @@ class HistoryStore:
         Raises:
             ControlError: With the code "history-unreadable", if reading fails or takes longer than READ_TIMEOUT_S.
         """
+        return await self._query(lambda: segments.read_segment(self._directory, self.node, at, self._get_open_path()))
+
+    async def read_archive(self, params: ArchiveParams) -> msgspec.Raw:
+        """Return an encoded `ArchivePage`. Errors are as for `read`."""
+        return await self._query(lambda: self._read_page(params))
+
+    async def _query(self, read: Callable[[], HistorySegment | ArchivePage]) -> msgspec.Raw:
+        def flush_and_read() -> msgspec.Raw:
+            self._writer.flush(1.0)
+            return msgspec.Raw(msgspec.json.encode(read()))
+
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
-                return await asyncio.get_running_loop().run_in_executor(self._reader, self._flush_and_read, at)
+                return await asyncio.get_running_loop().run_in_executor(self._reader, flush_and_read)
         except (OSError, TimeoutError) as error:
             raise ControlError("history-unreadable", path=self._directory, reason=str(error) or "timeout") from None
 
@@ -181,10 +220,14 @@ class HistoryStore:
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
                 return await asyncio.get_running_loop().run_in_executor(
-                    self._reader, read_recent_events, self._directory
+                    self._reader, segments.read_recent_events, self._directory
                 )
-        except (OSError, TimeoutError, msgspec.MsgspecError):
+        except (OSError, TimeoutError):
             return []
+
+    def _start_archiving(self) -> None:
+        with contextlib.suppress(RuntimeError):  # the interpreter is exiting
+            self._reader.submit(self._archive_and_prune)
 
     # -- Called in background threads ----------------------------------------------------------------------------------
 
@@ -215,9 +258,12 @@ class HistoryStore:
         # A user who could open the state directory could hold its lock, and so block the writes of hbcored's state.
         self._directory.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
         self._directory.mkdir(mode=0o750, exist_ok=True)
-        _prune_segments(self._directory, now, quota.get_quota_bytes(self._directory.parent, quota.HISTORY_DIR))
-        path = self._directory / f"{int(now * 1000):013d}"
+        quota_bytes = quota.get_quota_bytes(self._state_dir, quota.HISTORY_DIR)
+        is_full = sum(segments.list_files(self._directory).values()) > quota_bytes
+        self._path = path = self._directory / segments.format_name(now)
         self._fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
+        if is_full:  # a daemon that keeps crashing may never live to see `_archive_at`
+            self._start_archiving()
         return path
 
     def _close_segment(self) -> None:
@@ -225,96 +271,55 @@ class HistoryStore:
             os.close(self._fd)
             self._fd = -1
 
-    def _flush_and_read(self, at: float) -> msgspec.Raw:
-        self._writer.flush(1.0)
-        is_recording = self._fd >= 0 and self._status is not None and not self._write_failed
-        return read_segment(self._directory, self.node, at, is_recording=is_recording)
+    def _get_open_path(self) -> Path | None:
+        return self._path if self._fd >= 0 and self._status is not None and not self._write_failed else None
 
+    def _read_page(self, params: ArchiveParams) -> ArchivePage:
+        archive = Archive(self._state_dir, params.archive)
+        missing = archive.list_missing(segments.list_segments(self._directory))
+        if any(file.path != self._path for file in missing):  # as after a restore; the next query is then faster
+            self._archive_at = min(self._archive_at, time.monotonic())
+        # After the clock was set back, the open segment is not the last by name, and reaches beyond the next one.
+        now = time.time()
+        missing = [replace(file, until=max(file.until, now)) if file.path == self._path else file for file in missing]
+        return archive.read_page(params, self.node, missing, self._get_open_path())
 
-def read_recent_events(directory: Path) -> list[ClusterEvent]:
-    """Read up to MAX_RECENT_EVENTS events from the newest segments, oldest first.
+    def _archive_and_prune(self) -> None:
+        """Archive a batch of closed segments. Once none is left, delete what has expired or exceeds its quota."""
+        if self._is_stopped:
+            return
+        try:
+            files = segments.list_segments(self._directory)
+            closed = [file for file in files if file.path != self._path]
+            existing = {file.path.name for file in files}
+            now = time.time()
+            # The quota holds even if an archive cannot be written. A report then shows the lost time as a gap.
+            with contextlib.suppress(OSError):
+                archives = [Archive(self._state_dir, name) for name in get_args(ArchiveName)]
+                if self._archive_batch(archives, closed, existing):
+                    self._start_archiving()
+                    return
+                for archive in archives:
+                    archive.prune(existing, now, quota.get_quota_bytes(self._state_dir, archive.name))
+            segments.prune(closed, now, quota.get_quota_bytes(self._state_dir, quota.HISTORY_DIR))
+        except OSError:
+            pass  # the next segment brings another attempt
+        except Exception:  # the pool would hide a bug
+            traceback.print_exc()
 
-    Raises:
-        OSError: A segment could not be read.
-    """
-    events: list[ClusterEvent] = []
-    for name in _list_segments(directory)[: -MAX_RECENT_SEGMENTS - 1 : -1]:
-        records = [
-            msgspec.json.decode(line, type=_EventRecord) for line in _iter_valid_lines((directory / name).read_bytes())
-        ]
-        events = [*(record.event for record in records if record.event is not None), *events]
-        if len(events) >= MAX_RECENT_EVENTS:
-            break
-    return events[-MAX_RECENT_EVENTS:]
-
-
-def _list_segments(directory: Path) -> list[str]:
-    """Return the segments' file names, oldest first. Each is a start time in Unix milliseconds."""
-    return sorted(entry.name for entry in os.scandir(directory) if entry.name.isdecimal()) if directory.is_dir() else []
-
-
-def read_segment(directory: Path, node: str, at: float, *, is_recording: bool = False) -> msgspec.Raw:
-    """Return the encoded `HistorySegment` that covers the Unix time `at`, or else the nearest one.
-
-    With `is_recording`, the newest segment is open.
-
-    Raises:
-        OSError: The segment could not be read.
-    """
-    names = _list_segments(directory)
-    if not names:
-        return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
-    at_ms = round(at * 1000, 0)  # stays a float, because the product may be infinite
-    index = max((n for n, name in enumerate(names) if int(name) <= at_ms), default=0)
-    lines = list(_iter_valid_lines((directory / names[index]).read_bytes()))
-    next_start = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
-    previous_start = int(names[index - 1]) / 1000 if index else None
-    is_open = is_recording and next_start is None
-    metadata = msgspec.json.encode(
-        {
-            "next_start": next_start,
-            "previous_start": previous_start,
-            "node": node,
-            "now": time.time(),
-            "is_open": is_open,
-        }
-    )
-    return msgspec.Raw(b'{"records":[%s],%s' % (b",".join(lines), metadata[1:]))
-
-
-def _iter_valid_lines(data: bytes) -> Iterator[bytes]:
-    """Yield the lines before the first damaged one, after which nothing can be trusted."""
-    for line in data.splitlines():
-        if line:
-            try:
-                msgspec.json.decode(line, type=_RecordTimestamp)
-            except msgspec.MsgspecError:
-                return
-            yield line
-
-
-class _RecordTimestamp(msgspec.Struct):
-    at: float
-
-
-class _EventRecord(msgspec.Struct):
-    """A `HistoryRecord` without its status fields, which are expensive to decode."""
-
-    event: ClusterEvent | None = None
-
-
-def _prune_segments(directory: Path, now: float, quota_bytes: int) -> None:
-    """Delete the oldest segments until a new one fits within `quota_bytes`.
-
-    At most one segment per call is deleted because of its age, in case the clock is wrong.
-    """
-    sizes = {e.name: max(e.stat().st_size, DISK_BLOCK_BYTES) for e in os.scandir(directory) if e.name.isdecimal()}
-    names = sorted(sizes)
-    total = sum(sizes.values())
-    max_bytes = quota_bytes - SEGMENT_BYTES
-    starts = [*names, f"{int(now * 1000)}"]  # a segment ends when the next one starts
-    for index, (name, next_start) in enumerate(pairwise(starts)):
-        if total <= max_bytes and (index or now - int(next_start) / 1000 < RETENTION_S):
-            break
-        (directory / name).unlink(missing_ok=True)
-        total -= sizes[name]
+    def _archive_batch(self, archives: list[Archive], closed: list[segments.SegmentFile], existing: set[str]) -> bool:
+        """Add the oldest segments that are missing from an archive, and return True if there may be more."""
+        missing = [set(archive.list_missing(closed)) for archive in archives]
+        batch: dict[segments.SegmentFile, HistorySegment] = {}
+        size = 0
+        for file in closed:
+            if size < ARCHIVE_BATCH_BYTES and any(file in files for files in missing):
+                with contextlib.suppress(OSError):  # queries report the file
+                    if not records.is_newer_file(file.path):
+                        batch[file] = segments.read_file(file, self.node)
+                        size += file.size
+        if batch:
+            quota.get_quota_bytes(self._state_dir, quota.OUTAGES_DIR)  # raises if the disk is full
+        for archive, files in zip(archives, missing, strict=True):
+            archive.add(((file, segment) for file, segment in batch.items() if file in files), existing)
+        return size >= ARCHIVE_BATCH_BYTES

@@ -47,7 +47,7 @@ from hbcore.api.schema.agents import (
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
 from hbcore.api.schema.changes import JobParams
-from hbcore.api.schema.events import ClusterEvent, HistoryParams
+from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.status import Alarm, ClusterStatus
@@ -203,11 +203,17 @@ class PacemakerBackend:
         return []  # under Pacemaker, ldirectord is an ordinary resource agent
 
     async def get_history(self, params: HistoryParams) -> msgspec.Raw:
+        return await self._get_history_store(params.node).read(params.at)
+
+    async def get_archive(self, params: ArchiveParams) -> msgspec.Raw:
+        return await self._get_history_store(params.node).read_archive(params)
+
+    def _get_history_store(self, node: str) -> HistoryStore:
         if self._history_store is None:
             raise ControlError("pcmk-service-missing")
-        if params.node not in ("", self._status.node):
-            raise ControlError("pcmk-history-remote", node=params.node)
-        return await self._history_store.read(params.at)
+        if node not in ("", self._status.node):
+            raise ControlError("pcmk-history-remote", node=node)
+        return self._history_store
 
     async def list_agents(self, params: AgentsParams) -> list[str]:
         return msgspec.json.decode(await _call_worker("agents", params), type=list[str])

@@ -84,6 +84,7 @@ class PacemakerService:
             stopping.wait(), self._serve_clients(), self._tick_loop(), self._alert_loop(), self._relay_loop()
         )
         self._event_log.save(get_runtime_dir() / EVENTS_FILE)
+        self._history.stop()
         self._history.flush(FLUSH_TIMEOUT_S)
         if error is not None:
             raise error

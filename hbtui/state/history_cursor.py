@@ -68,7 +68,7 @@ class HistoryCursor:
     async def seek(self, at: float) -> HistoryPoint | None:
         """Return the history point at Unix time `at`, or None if nothing was recorded.
 
-        The connected node's history is used, or a peer's if that node was down at the time.
+        The connected node's history is used, or a peer's if that node was down at the time or has lost a record.
 
         Raises:
             ControlError: The history could not be fetched.
@@ -176,6 +176,8 @@ def _extract_events(segment: HistorySegment) -> list[ClusterEvent]:
 
 def _find_status(segment: HistorySegment, at: float) -> ClusterStatus | None:
     """Return the status at `at`, including the effects of an event at that time, or None."""
+    if any(item.since < at + STATUS_WRITE_DELAY_S for item in segment.damaged):
+        return None  # a skipped record may have changed it
     snapshots = [
         (record.at, status)
         for record, status in replay_records(segment.records)

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from hbcore.api.client.public import ControlError, build_timelines, collect_history, find_outages, find_serving_groups
+from hbcore.api.client.public import ControlError, OutageCollector, build_timelines, find_outages, find_serving_groups
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.status import ClusterStatus
 from hbtui.state.model import AppModel
@@ -20,6 +20,7 @@ from hbtui.views.timeline import STRIP_DURATION_S, RecentPast
 MAX_AGE_S = 60.0
 FORECAST_INTERVAL_S = 1.0  # while the cluster keeps changing; Pacemaker runs its scheduler for each forecast
 HISTORY_INTERVAL_S = 5.0  # while groups keep starting and stopping
+MAX_SURPLUS_S = 3600.0  # the history is fetched anew once this much of it has left the strip
 
 T = TypeVar("T")
 
@@ -88,6 +89,7 @@ class Outlook:
         self._store = self._model.store
         self._plans: dict[str, _Answer[ActionPlan]] = {}  # by node
         self._past = _Answer[RecentPast](HISTORY_INTERVAL_S, self._on_change)
+        self._collectors: dict[str, OutageCollector] = {}  # only that of the current target, whose clock it uses
 
     def cancel(self) -> None:
         """Cancel the requests that are in progress."""
@@ -132,9 +134,10 @@ class Outlook:
         return self._past.value or RecentPast(status.at)
 
     async def _fetch_past(self, target: str, status: ClusterStatus) -> RecentPast:
-        # Every node records the events and the groups of all, so a few histories fill each other's gaps.
-        nodes = [status.node, *self._model.history_peers()]
-        client = self._model.get_client(target)
-        history = await collect_history(client, status, status.at - STRIP_DURATION_S, status.at, nodes)
-        outages = find_outages(history.events, status)
-        return RecentPast(status.at, build_timelines(history.segments, outages, history.clock_offsets_s))
+        since = status.at - STRIP_DURATION_S
+        collector = self._collectors.get(target)
+        if collector is None or not 0 <= since - collector.since < MAX_SURPLUS_S:
+            collector = OutageCollector(since, with_up=True)
+            self._collectors = {target: collector}
+        history = await collector.update(self._model.get_client(target), status)
+        return RecentPast(status.at, build_timelines(history.up, find_outages(history.events, status)))

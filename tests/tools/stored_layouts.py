@@ -13,6 +13,8 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import asdict
 
+from hbcore.api.schema.events import HistoryRecord
+from hbcore.history import archive, records
 from hbcore.host.storage import config_versions, earlier_formats, node_state
 from hbcore.model.effects import StoredState
 from hbcore.model.stored_format import Migrations
@@ -31,6 +33,8 @@ STORES = {
     "incarnation": Store(node_state.INCARNATION_FORMAT, int, {}),
     "version": Store(config_versions.FORMAT, config_versions.StoredVersion, earlier_formats.VERSION_MIGRATIONS),
     "pending-commit": Store(config_versions.FORMAT, config_versions._PendingCommit, earlier_formats.PENDING_MIGRATIONS),
+    "history": Store(records.FORMAT, HistoryRecord, records.MIGRATIONS),
+    "history-archive": Store(records.FORMAT, archive.ArchiveHeader, records.MIGRATIONS),
 }
 
 

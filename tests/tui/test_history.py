@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action
-from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment
+from hbcore.api.schema.events import ClusterEvent, DamagedRecords, HistoryRecord, HistorySegment
 from hbtui.state.history_cursor import HistoryCursor
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
@@ -161,6 +161,17 @@ async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None
     assert visited == [(1199, NODE2), (1101, NODE2), (1050, NODE1)]
     between_events = await cursor.seek(1150)
     assert between_events is not None and between_events.status.node == NODE2
+
+
+async def test_status_after_a_damaged_record_comes_from_a_peer() -> None:
+    async def fetch_segment(at: float, node: str) -> HistorySegment:
+        records = [HistoryRecord(at=1000, snapshot=replace(healthy_status(1000), node=node or NODE1))]
+        damaged = [] if node else [DamagedRecords(since=1100, until=1200, count=1)]
+        return HistorySegment(node=node or NODE1, records=records, damaged=damaged)
+
+    cursor = HistoryCursor(fetch_segment, lambda: [NODE2])
+    points = [await cursor.seek(at) for at in (1050, 1300)]
+    assert [point and point.status.node for point in points] == [NODE1, NODE2]
 
 
 async def test_history_bar_gives_the_live_verdict_with_the_alarms_of_other_nodes() -> None:

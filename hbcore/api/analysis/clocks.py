@@ -8,7 +8,7 @@ own. With Pacemaker, nothing is measured.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -35,6 +35,20 @@ def get_clock_offset_s(event: ClusterEvent) -> float:
     """Return how far the clock of the subject of one of the CLOCK_CODES is ahead of the clock of the event's node."""
     text = get_argument(event.coded, "seconds") or ""
     return float(text) if _OFFSET.fullmatch(text) else 0.0
+
+
+def find_clock_evidence(events: Sequence[ClusterEvent]) -> set[tuple[str, int]]:
+    """Return the node and ID of each event that `align_clocks` needs in order to align any of the others."""
+    records = [event for event in events if event.code in CLOCK_CODES]
+    changes = (record for record in records if record.code == CLOCK_CHANGED)
+    causes = (event for record in changes for event in _find_causes(record, events))
+    return {(event.node, event.id) for event in (*records, *causes)}
+
+
+def _find_causes(record: ClusterEvent, events: Iterable[ClusterEvent]) -> list[ClusterEvent]:
+    """Return the peer's events that may have led to the comparison which `record` reports."""
+    at = record.at + get_clock_offset_s(record)
+    return [event for event in events if event.node == record.subject and abs(event.at - at) <= MEASUREMENT_DELAY_S]
 
 
 def align_clocks(
@@ -71,8 +85,10 @@ def _list_periods(records: list[ClusterEvent], events: list[ClusterEvent]) -> li
         offset_s = get_clock_offset_s(record)
         since = record.at - MEASUREMENT_DELAY_S
         if record.code == CLOCK_DIFFERS:
-            periods.append(_Period(offset_s, since if periods else float("-inf")))
+            # A lasting offset is logged every hour, and each event is compared with every period.
+            if not periods or periods[-1] != _Period(offset_s, periods[-1].since):
+                periods.append(_Period(offset_s, since if periods else float("-inf")))
         else:  # a clock that was set back shows the same times again, so only the IDs tell which events are later
-            causes = (event.id for event in events if abs(event.at - offset_s - record.at) <= MEASUREMENT_DELAY_S)
+            causes = (event.id for event in _find_causes(record, events))
             periods.append(_Period(offset_s, since, min(causes, default=0)))
     return periods

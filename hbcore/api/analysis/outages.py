@@ -66,6 +66,7 @@ MAX_STEPS = 100  # of one outage; a group may fail to start again and again
 FENCE_KINDS = ("fencing", "fence-failed", "fenced")
 FAILURE_KINDS = ("failed", "start-failed", "stop-failed")
 START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
+SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers", "alarm-split-brain")
 
 _SECONDS = re.compile(r"\d{1,8}(\.\d+)?", re.ASCII)
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
@@ -115,6 +116,9 @@ _GROUP_EVENTS: dict[str, StepKind] = {
     "maintenance-began": "unobserved",
 }
 _FAILED_OPERATIONS: dict[str, StepKind] = {"start": "start-failed", "stop": "stop-failed"}
+_ARCHIVED_CODES = frozenset(
+    (*_NODE_EVENTS, *_GROUP_EVENTS, *SPLIT_BRAIN_CODES, "pcmk-fenced", "pcmk-done", "pcmk-failed")
+)
 
 
 class OutageStep(Struct, frozen=True):
@@ -213,6 +217,21 @@ def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[
     for step in sorted(steps, key=lambda step: (step.at, step.kind in START_KINDS)):
         replay.add(step)
     return replay.list_outages()
+
+
+def is_outage_event(event: ClusterEvent) -> bool:
+    """True if the event can affect the result of `find_outages`, or shows a split brain."""
+    return (event.code in _ARCHIVED_CODES and not _is_ignored_failure(event)) or hides_starts(event)
+
+
+def hides_starts(event: ClusterEvent) -> bool:
+    """True if the event stands for starts of its group that the rate limit kept out of the log, with their outages."""
+    return event.code == "message-repeated" and _get_nested_code(event, "last") == "group-started"
+
+
+def _is_ignored_failure(event: ClusterEvent) -> bool:
+    """True for a failure under `on_fail: ignore`, which no recovery follows."""
+    return event.code == "resource-failed" and event.severity == "warning"
 
 
 def prepare_events(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[ClusterEvent]:
@@ -372,7 +391,7 @@ class _Replay:
         self._finished: list[Outage] = []
         self._histories: dict[str, _GroupHistory] = {}
         self._losses: dict[tuple[str, str], _Loss] = {}  # by (node, reporter)
-        self._fence_steps: dict[str, list[OutageStep]] = {}  # by node
+        self._fence_steps: dict[str, dict[StepKind, OutageStep]] = {}  # the latest of each kind, by node
         self._boots: dict[str, OutageStep] = {}  # the latest, by node
 
     def convert_events(self, events: Iterable[ClusterEvent]) -> Iterator[OutageStep]:
@@ -383,13 +402,13 @@ class _Replay:
                 step = OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
                 step = replace(step, is_confirmation=code == "asked-fence")
                 yield replace(step, silence_s=get_seconds(event)) if step.kind == "lost" else step
-            elif code == "resource-failed" and event.severity == "warning":
-                continue  # `on_fail: ignore`: no recovery follows
+            elif _is_ignored_failure(event):
+                continue
             elif code in _GROUP_EVENTS:
                 if event.subject not in self._groups and (title := get_argument(event.coded, "group")):
                     self._titles[event.subject] = title
                 yield _convert_group_event(event)
-            elif code == "message-repeated" and _get_nested_code(event, "last") == "group-started":
+            elif hides_starts(event):
                 yield OutageStep(event.at, "unobserved", event.node, event.subject)
             elif code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
                 is_off = get_argument(event.coded, "state") == "success"
@@ -411,7 +430,7 @@ class _Replay:
         elif step.kind == "booted":
             self._boots[step.node] = step
         else:
-            self._fence_steps.setdefault(step.node, []).append(step)
+            self._fence_steps.setdefault(step.node, {})[step.kind] = step
 
     def _get_history(self, step: OutageStep) -> _GroupHistory:
         """Return the history of the step's group.
@@ -537,8 +556,8 @@ class _Replay:
             boot = self._boots.get(history.owner)
             if loss is None and boot is not None and boot.at > history.owned_since > 0:
                 steps.append(boot)
-        fence_steps = {step.kind: step for step in self._fence_steps.get(history.owner, ()) if step.at >= began_at}
-        steps = sorted([*fence_steps.values(), *steps], key=lambda step: step.at)
+        fence_steps = [step for step in self._fence_steps.get(history.owner, {}).values() if step.at >= began_at]
+        steps = sorted([*fence_steps, *steps], key=lambda step: step.at)
         status = self._groups.get(group)
         # Without hbtui's service, Pacemaker never logs a loss.
         lacks_earlier_events = loss is None and not history.owned_since and not self._status.is_pacemaker

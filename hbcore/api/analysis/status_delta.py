@@ -1,7 +1,7 @@
 """Compute and apply the differences between statuses, for the history.
 
 Values that fluctuate constantly, such as ages, counters and similar latencies, do not count as changes, so an idle
-cluster writes no history. The functions are pure.
+cluster records none. The functions are pure.
 """
 
 from __future__ import annotations

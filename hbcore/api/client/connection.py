@@ -57,6 +57,8 @@ from hbcore.api.schema.agents import (
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Operation, Role
 from hbcore.api.schema.changes import ApplyParams, DraftParams, DraftResult, JobParams, JobStatus, QueryParams
 from hbcore.api.schema.events import (
+    ArchivePage,
+    ArchiveParams,
     ClusterEvent,
     EventSeverity,
     EventsParams,
@@ -204,6 +206,14 @@ class ApiClient:
         This is for forwarding, because decoding can be slow. The final recipient must sanitize the result.
         """
         return await self._call("history", HistoryParams(at=at), msgspec.Raw, HISTORY_TIMEOUT_S)
+
+    async def get_archive(self, params: ArchiveParams) -> ArchivePage:
+        """Return a page of a node's archived events. 1.0.0 refuses this with the code "no-such-method"."""
+        return await self._call("archive", params, ArchivePage, HISTORY_TIMEOUT_S)
+
+    async def get_raw_archive(self, params: ArchiveParams) -> msgspec.Raw:
+        """Like `get_archive`, but for forwarding, as with `get_raw_history`."""
+        return await self._call("archive", params, msgspec.Raw, HISTORY_TIMEOUT_S)
 
     async def list_agents(self, kind: AgentClass | None = None, *, fencing: bool = False) -> list[str]:
         return await self._call("agents", AgentsParams(kind=kind, fencing=fencing), list[str], AGENT_TIMEOUT_S)

@@ -45,7 +45,7 @@ from hbcore.api.analysis.summary import (
     list_addresses,
     list_links,
 )
-from hbcore.api.analysis.timeline import Availability, Period, Timeline, build_timelines, find_serving_groups
+from hbcore.api.analysis.timeline import Availability, Timeline, build_timelines, find_serving_groups
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import (
     RELOAD_TIMEOUT_S,
@@ -56,7 +56,7 @@ from hbcore.api.client.connection import (
     connect,
     query_node,
 )
-from hbcore.api.client.history import collect_history
+from hbcore.api.client.history import OutageCollector
 from hbcore.api.client.journal import JournalFollower, describe_log_file
 from hbcore.api.client.last_command import LastCommand, forget_last_command, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
@@ -76,6 +76,7 @@ from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, 
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
 from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
+from hbcore.api.schema.events import Period
 from hbcore.check_url import is_check_url
 from hbcore.duration import parse_duration_ns
 from hbcore.file_text import decode_text, encode_text, find_invalid, replace_invalid
@@ -116,6 +117,7 @@ __all__ = [
     "NodeView",
     "Notification",
     "Outage",
+    "OutageCollector",
     "OutageStep",
     "PeerSession",
     "PeerStatus",
@@ -136,7 +138,6 @@ __all__ = [
     "build_sudo_argv",
     "build_timelines",
     "can_test_failover",
-    "collect_history",
     "connect",
     "count_links",
     "decode_text",

@@ -28,6 +28,7 @@ from hbcore.api.schema.status import (
 from hbcore.messages.coded_text import MessageRef
 
 EventSeverity = Literal["info", "warning", "error"]
+ArchiveName = Literal["events", "outages"]
 
 
 class ClusterEvent(TextStruct, frozen=True, kw_only=True):
@@ -102,6 +103,21 @@ class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     booted: bool = False
 
 
+class Period(ApiStruct, frozen=True, order=True):
+    """The time from `since` to `until`, in Unix seconds."""
+
+    since: float
+    until: float
+
+
+class DamagedRecords(ApiStruct, frozen=True, kw_only=True):
+    """Records of the history that could not be decoded and were skipped. They lay between `since` and `until`."""
+
+    since: float
+    until: float
+    count: int
+
+
 class HistoryParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "history", which returns one segment of a node's history.
 
@@ -119,7 +135,8 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         node: The node that recorded it.
-        records: The records in the order written. The first, if there is any, has a full status.
+        records: The records in the order written. The first has a full status, unless that one is damaged.
+        damaged: The records that were skipped. From the first of them on, the status is unknown.
         next_start: Unix time at which the next segment begins; null if this is the newest.
         previous_start: Unix time at which the previous segment begins; null if this is the oldest.
         now: The current Unix time by the clock of `node`.
@@ -129,10 +146,66 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
 
     node: str
     records: list[HistoryRecord] = []
+    damaged: list[DamagedRecords] = []
     next_start: float | None = None
     previous_start: float | None = None
     now: float = 0.0
     is_open: bool = False
+
+
+class HistorySummary(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
+    """What a part of one node's history says besides its events. Times are by that node's clock.
+
+    Attributes:
+        watched: When the node has recorded the cluster; sorted and disjoint.
+        up: When it has recorded each group as up, by ID. Only the archive "events" has this.
+        settled: Some of the times at which all groups were running, so that no outage reaches across them.
+        damaged: The records that were skipped.
+    """
+
+    watched: list[Period] = []
+    up: dict[str, list[Period]] = {}
+    settled: list[float] = []
+    damaged: list[DamagedRecords] = []
+
+
+class ArchiveParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "archive", which returns the events that a node has recorded, in pages from the newest backward.
+
+    Attributes:
+        archive: "events" for all events, or "outages" for those from which outages and split brains are found.
+        since: The Unix time of the oldest event to return. The summary may begin earlier.
+        before: The `cursor` of the previous page; null for the first.
+        node: The node whose archive to read; "" for the responding node.
+        with_events: Return the events. The summary then has no `up`.
+        omit: The periods, from the first Unix time to the second, in which the events of a node are left out.
+    """
+
+    archive: ArchiveName
+    since: float
+    before: float | None = None
+    node: str = ""
+    with_events: bool = False
+    omit: dict[str, list[tuple[int, int]]] = {}
+
+
+class ArchivePage(ApiStruct, frozen=True, kw_only=True):
+    """A part of one node's archive.
+
+    Attributes:
+        now: The current Unix time by the clock of that node.
+        events: In any order. An event may be repeated, also in another page.
+        unread_files: The paths of files that have a newer format or cannot be read. They are kept.
+        cursor: The value of `ArchiveParams.before` for the next page.
+        earlier_until: The latest Unix time that the next pages can cover; null if there are none.
+    """
+
+    now: float
+    summary: HistorySummary
+    events: list[ClusterEvent] = []
+    unread_files: list[str] = []
+    cursor: float | None = None
+    earlier_until: float | None = None
 
 
 class EventsParams(ApiStruct, frozen=True, kw_only=True):

@@ -35,7 +35,7 @@ from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, Exclus
 from hbcore.api.schema.agents import AgentParams, AgentsParams, JournalParams, OutputParams
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Role
 from hbcore.api.schema.changes import ApplyParams, RequestParams
-from hbcore.api.schema.events import ClusterEvent, EventsParams, HistoryParams
+from hbcore.api.schema.events import ArchiveParams, ClusterEvent, EventsParams, HistoryParams
 from hbcore.api.schema.lvs import DirectorsParams
 from hbcore.api.schema.protocol import (
     API_VERSION,
@@ -88,7 +88,7 @@ _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
 MAX_FILTERED_EVENTS = 20_000  # the newest ones are searched; all that ten nodes retain
 # Methods that may wait. Each request runs in its own task.
-_QUERY_METHODS = ("full-status", "output", "journal", "checks", "directors", "history", "agents", "agent")
+_QUERY_METHODS = ("full-status", "output", "journal", "checks", "directors", "history", "archive", "agents", "agent")
 ASYNC_METHODS = ("plan", "act", "wait", "fence-peer", *_QUERY_METHODS, *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
@@ -381,6 +381,9 @@ class ClientConnection:
                 case HistoryParams():
                     history_params = msgspec.structs.replace(params, node="") if self.from_node else params
                     result = await self._backend.get_history(history_params)
+                case ArchiveParams():
+                    archive_params = msgspec.structs.replace(params, node="") if self.from_node else params
+                    result = await self._backend.get_archive(archive_params)
                 case ExclusionParams():
                     result = await self._backend.request_exclusion(params)
                 case AgentsParams():

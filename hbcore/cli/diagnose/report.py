@@ -1,27 +1,41 @@
 """`hbctl report`: list the outages and split brains of a period, from the recorded events of all nodes.
 
-Each outage is shown with what was logged about its group and its node, and is attributed to no fault. Passwords are
+Each outage is shown with what was logged about its group and its node, and is attributed to no fault. The report
+says which part of the period the history covers, because the outages of any other part are unknown. Passwords are
 redacted, including any in the stored history.
 """
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import asdict
 
-from hbcore.api.analysis.outages import FAILURE_KINDS, Outage, find_outages, format_downtime, format_total_downtime
-from hbcore.api.client.history import ClusterHistory, collect_history
+from hbcore.api.analysis.outages import (
+    FAILURE_KINDS,
+    SPLIT_BRAIN_CODES,
+    Outage,
+    find_outages,
+    format_downtime,
+    format_total_downtime,
+    hides_starts,
+    prepare_events,
+)
+from hbcore.api.analysis.periods import find_gaps
+from hbcore.api.client.history import ClusterHistory, HistoryCoverage, collect_outage_history
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent, Period
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, command, option
+from hbcore.cli.history_notices import format_flaws, format_gaps
 from hbcore.cli.operate.status import fetch_status, parse_time_option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
@@ -35,7 +49,6 @@ PAGE_WIDTH = 100
 MAX_OUTAGES = 100  # in the text report; --json has no limit
 MAX_STEPS = 6  # of each outage in the text report
 SHOWN_STEP_KINDS = ("lost", "booted", "fence-failed", "fenced", "restarting", *FAILURE_KINDS)
-SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers", "alarm-split-brain")
 PACEMAKER_DOWN_CODES = ("pcmk-stopped", "pcmk-tool-timeout", "pcmk-unreadable")  # its files can still be collected
 
 
@@ -47,6 +60,11 @@ class Report(msgspec.Struct, frozen=True):
         split_brains: The events which show that a group ran on two nodes.
         missing: Why a node's history is missing, by node.
         clock_offsets_s: How far each node's clock is ahead. Its times have been adjusted.
+        covered: The parts of the period that at least one node has recorded, oldest first.
+        gaps: The other parts, up to the present. Their outages are unknown.
+        damaged_records: How many records were skipped, by node.
+        unread_files: The files that have a newer format or cannot be read, by node.
+        incomplete_groups: The IDs of the groups that started too often for each outage to be logged.
     """
 
     since: float
@@ -55,6 +73,11 @@ class Report(msgspec.Struct, frozen=True):
     split_brains: list[ClusterEvent]
     missing: Mapping[str, str]
     clock_offsets_s: Mapping[str, float]
+    covered: list[Period]
+    gaps: list[Period]
+    damaged_records: Mapping[str, int]
+    unread_files: Mapping[str, list[str]]
+    incomplete_groups: list[str]
 
 
 @command
@@ -72,7 +95,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
         current = await fetch_status(invocation, client)
-        return current, await collect_history(client, current, since, now)  # an outage may end after `until`
+        return current, await collect_outage_history(client, current, since)  # an outage may end after `until`
 
     try:
         status, history = invocation.query_api(collect)
@@ -81,16 +104,18 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
             raise
         _write_report(invocation, output, [error.text], _collect_attachments(invocation, since, until))
         raise
-    if not history.nodes:
-        raise ControlError("report-nothing", next(iter(history.errors.values()), ""))
+    if not history.coverage.nodes:
+        raise ControlError("report-nothing", next(iter(history.coverage.errors.values()), ""))
     has_attachments = status.is_pacemaker and (invocation.json or bool(output))
     attachments = _collect_attachments(invocation, since, until) if has_attachments else {}
     document = build_report(history, status, since, until)
     names = status.short_names
     if invocation.json:
-        print_json(_mask_secrets(msgspec.to_builtins(document)) | ({"files": attachments} if attachments else {}))
+        print_json(_mask_secrets(asdict(document)) | ({"files": attachments} if attachments else {}))
         return EXIT_OK
-    lines = [redact_secrets(shorten_node_names(line, names)) for line in format_report(document, status)]
+    lines = [
+        redact_secrets(shorten_node_names(line, names)) for line in format_report(document, history.coverage, status)
+    ]
     if output:
         _write_report(invocation, output, lines, attachments)
     else:
@@ -103,13 +128,29 @@ def build_report(history: ClusterHistory, status: ClusterStatus, since: float, u
     """Return the outages and split brains between the Unix times `since` and `until`."""
     outages = [outage for outage in find_outages(history.events, status) if outage.overlaps(since, until)]
     outages.sort(key=lambda outage: outage.since)
-    split_brains = [event for event in history.events if event.code in SPLIT_BRAIN_CODES and since <= event.at <= until]
+    events = [event for event in prepare_events(history.events, status) if since <= event.at <= until]
+    split_brains = [event for event in events if event.code in SPLIT_BRAIN_CODES]
     if any(device.agent in STORAGE_FENCE_AGENTS for device in status.fence_devices):
         # A node that was locked out also yields an exclusive group when it resumes, but raises no alarm.
         harmless = {group.name for group in status.groups if group.exclusive}
         harmless -= {event.subject for event in split_brains if event.code == "alarm-split-brain"}
         split_brains = [event for event in split_brains if event.code != "yielded" or event.subject not in harmless]
-    return Report(since, until, outages, split_brains, history.errors, history.clock_offsets_s)
+    coverage = history.coverage
+    past = Period(since, min(until, status.at))
+    gaps = coverage.find_gaps(past)
+    return Report(
+        since=since,
+        until=until,
+        outages=outages,
+        split_brains=split_brains,
+        missing=coverage.errors,
+        clock_offsets_s=coverage.clock_offsets_s,
+        covered=find_gaps(past, gaps),
+        gaps=gaps,
+        damaged_records=coverage.damaged_records,
+        unread_files=coverage.unread_files,
+        incomplete_groups=sorted({event.subject for event in events if hides_starts(event)}),
+    )
 
 
 def _collect_attachments(invocation: Invocation, since: float, until: float) -> dict[str, str]:
@@ -131,10 +172,15 @@ def _write_report(invocation: Invocation, output: str, lines: Sequence[str], att
     print_notice(f"{invocation.tool}: {format_message('report-written', path=output)}")
 
 
+_redact_repeated = functools.lru_cache(4096)(redact_secrets)  # the same names and texts recur in every outage
+
+
 def _mask_secrets(value: Any) -> Any:
     match value:
         case str():
-            return redact_secrets(value)
+            return _redact_repeated(value)
+        case msgspec.Struct():  # encoded at once, because thousands of outages would take far more memory as dicts
+            return msgspec.Raw(msgspec.json.encode(_mask_secrets(asdict(value))))
         case list() | tuple():
             return [_mask_secrets(item) for item in value]
         case dict():
@@ -146,7 +192,7 @@ def _mask_secrets(value: Any) -> Any:
 # -- Text report -------------------------------------------------------------------------------------------------------
 
 
-def format_report(document: Report, status: ClusterStatus) -> Iterator[str]:
+def format_report(document: Report, coverage: HistoryCoverage, status: ClusterStatus) -> Iterator[str]:
     """Yield the lines of the report, not yet redacted or wrapped."""
     yield format_message(
         "report-title",
@@ -155,14 +201,21 @@ def format_report(document: Report, status: ClusterStatus) -> Iterator[str]:
         until=format_datetime(document.until),
         node=status.node,
     )
-    for node, reason in document.missing.items():
-        yield format_message("report-missing", node=node, reason=reason)
+    if not document.gaps and document.covered:
+        yield format_message("report-covers-all")
+    elif document.covered:
+        covered_s = sum(period.until - period.since for period in document.covered)
+        yield format_message("report-covers-part", duration=format_duration(covered_s))
+    yield from format_gaps(document.gaps)
+    yield from format_flaws(coverage)
+    for group in document.incomplete_groups:
+        yield format_message("report-incomplete-group", group=status.display_names.get(group, group))
     for node, offset_s in document.clock_offsets_s.items():
         code = "report-clock-ahead" if offset_s > 0 else "report-clock-behind"
         yield format_message(code, node=node, duration=format_duration(abs(offset_s)))
     split_brains = [f"{format_datetime(event.at)}  {event.text}" for event in document.split_brains]
     yield from _format_section("report-split-brains", split_brains)
-    yield from _format_section("report-outages", list(_format_outages(document.outages)))
+    yield from _format_section("report-outages", list(_format_outages(document)))
     yield from _format_section("report-totals", list(_format_totals(document.outages, status)))
     yield ""
     yield format_message("report-see-also")
@@ -175,9 +228,12 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
         yield from (f"  {line}" for line in lines)
 
 
-def _format_outages(outages: Sequence[Outage]) -> Iterator[str]:
-    if not outages:
-        yield format_message("report-no-outages")
+def _format_outages(document: Report) -> Iterator[str]:
+    outages = document.outages
+    if not outages and not document.covered:
+        yield format_message("report-outages-unknown")
+    elif not outages:
+        yield format_message("report-no-outages-covered" if document.gaps else "report-no-outages")
     if len(outages) > MAX_OUTAGES:
         yield format_message("report-older", count=len(outages) - MAX_OUTAGES)
     for outage in outages[-MAX_OUTAGES:]:

@@ -15,7 +15,7 @@ import click
 from msgspec.structs import asdict, replace
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema.events import ClusterEvent, EventSeverity, EventsParams
+from hbcore.api.schema.events import ClusterEvent, EventSeverity, EventsParams, Period
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render, status_text
 from hbcore.cli.command import Invocation, command, option
@@ -144,14 +144,12 @@ def events(
     if follow:
         invocation.run_until_interrupted(_follow_events(invocation, params))
         return EXIT_OK
-    current, found = invocation.query_api(lambda client: _fetch_events(client, params))
+    found, notices = invocation.query_api(lambda client: _fetch_events(client, params))
     width = max((len(event.node) for event in found), default=0)
     for event in found:
         _print_entry(invocation, event, render.format_event(event, width))
-    for peer in current.nodes:
-        if peer.unreachable is not None and peer.state != "offline":
-            text = format_message("events-unavailable", node=peer.name, reason=peer.unreachable.text)
-            print_notice(f"{invocation.tool}: {text}")
+    for text in notices:
+        print_notice(f"{invocation.tool}: {text}")
     return EXIT_OK
 
 
@@ -165,7 +163,8 @@ def _resolve_names(params: EventsParams, group: str | None, node: str | None, cu
     return params
 
 
-async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[ClusterStatus, Sequence[ClusterEvent]]:
+async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[Sequence[ClusterEvent], list[str]]:
+    """Return the matching events, and a notice for each reason why they may be incomplete."""
     since = params.since
     recent = await client.get_events(**asdict(params))
     current = await client.get_status()
@@ -173,16 +172,27 @@ async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[Cluste
     has_history = capabilities is not None and "history" in capabilities.queries
     if current.is_pacemaker and not has_history:  # Pacemaker itself has only the last operation of each resource
         print_notice(format_message("pcmk-service-missing"))
+    unreachable = {
+        peer.name: format_message("events-unavailable", node=peer.name, reason=peer.unreachable.text)
+        for peer in current.nodes
+        if peer.unreachable is not None and peer.state != "offline"
+    }
     if since is None or not has_history:
-        return current, recent
+        return recent, list(unreachable.values())
     # The stored history also has the events from before the daemons last started.
-    from hbcore.api.analysis.event_filter import filter_events
-    from hbcore.api.client.history import collect_history
+    from hbcore.api.client.history import collect_events
+    from hbcore.cli.history_notices import format_flaws, format_gaps
 
-    history = await collect_history(client, current, since, time.time())
-    stored = filter_events(history.events, current, params)
-    unique = {(event.node, event.id, event.text): event for event in (*stored, *recent) if event.at >= since}
-    return current, sorted(unique.values(), key=lambda event: event.at)[-params.limit :]
+    history = await collect_events(client, current, params)
+    unique = {(event.node, event.id, event.text): event for event in (*history.events, *recent) if event.at >= since}
+    found = sorted(unique.values(), key=lambda event: event.at)[-params.limit :]
+    coverage = history.coverage
+    coverage = replace(
+        coverage, errors={node: text for node, text in coverage.errors.items() if node not in unreachable}
+    )
+    # If the limit has cut the list, what precedes it was not asked for.
+    gaps = coverage.find_gaps(Period(found[0].at if len(found) == params.limit else since, current.at))
+    return found, [*unreachable.values(), *format_flaws(coverage), *format_gaps(gaps)]
 
 
 def parse_time_option(text: str, now: float) -> float:

@@ -41,7 +41,7 @@ from hbcore.api.schema.agents import (
     OutputParams,
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message, Operation
-from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
+from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.replication import ForecastParams
@@ -204,6 +204,11 @@ class DaemonBackend:
         if params.node in ("", self._engine.state.node_name):
             return await self._history.read(params.at)
         return await self._peers.fetch_history(params)
+
+    async def get_archive(self, params: ArchiveParams) -> msgspec.Raw:
+        if params.node in ("", self._engine.state.node_name):
+            return await self._history.read_archive(params)
+        return await self._peers.fetch_archive(params)
 
     async def list_agents(self, params: AgentsParams) -> list[str]:
         return [] if params.fencing else await self._catalog.list_agents(params.kind or "")

@@ -32,7 +32,7 @@ from hbcore.api.client.public import (
 from hbcore.api.errors import make_message
 from hbcore.api.schema.agents import JournalExcerpt, JournalParams, OperationOutput, OutputParams
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.events import ClusterEvent, HistoryParams
+from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.replication import SecretsResult
 from hbcore.host.process.run import kill_process
@@ -153,6 +153,10 @@ class PeerClients:
             ControlError: The peer is unreachable, did not respond in time, or returned an error.
         """
         return await self._query_node(params.node, lambda client: client.get_raw_history(params.at), QUERY_TIMEOUT_S)
+
+    async def fetch_archive(self, params: ArchiveParams) -> msgspec.Raw:
+        """Return a page of the archive of the peer `params.node`, as `fetch_history` returns a segment."""
+        return await self._query_node(params.node, lambda client: client.get_raw_archive(params), QUERY_TIMEOUT_S)
 
     async def fetch_journal(self, params: JournalParams) -> JournalExcerpt:
         """Return journal entries from the peer `params.node`. Errors are as for `fetch_history`."""

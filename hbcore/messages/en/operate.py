@@ -21,7 +21,7 @@ MESSAGES: dict[str, str] = {
     "help-metrics": "Print, write or serve Prometheus metrics.",
     "example-metrics": "hbctl metrics\nhbctl metrics --listen 127.0.0.1:9694",
     "help-report": "List past outages and the downtime of each group. The report is built from the history of "
-    "all nodes, with passwords masked.",
+    "all nodes, with passwords masked. It names any part of the period for which there is no history.",
     "example-report": "hbctl report\nhbctl report --since 3d --output incident.txt",
     "help-alert-ack": "Acknowledge alarms. No further alerts are sent for them unless a service stops. They remain in "
     "the status until their cause is fixed. The alarm of a past split brain or a damaged state file ends; the "

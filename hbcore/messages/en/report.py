@@ -7,6 +7,19 @@ from hbcore.messages.plural import Plural
 MESSAGES: dict[str, str] = {
     "history-unreadable": "Cannot read the history in {path}: {reason}.",
     "history-node-unreachable": "{node} is not responding.",
+    "history-gap": "There is no history from {since} to {until}.",
+    "history-more-gaps": Plural(
+        "The history has {count} shorter gap as well.",
+        "The history has {count} shorter gaps as well.",
+    ),
+    "history-damaged": Plural(
+        "{count} damaged record in the history of {node} was skipped.",
+        "{count} damaged records in the history of {node} were skipped.",
+    ),
+    "history-unread-files": Plural(
+        "{count} file in the history of {node} is unreadable or from a newer release, and was kept: {path}",
+        "{count} files in the history of {node} are unreadable or from a newer release, and were kept, such as {path}",
+    ),
     # hbctl report
     "help-report-since": "start time: 2h, 3d (ago), 14:05, or a date (default: 2h)",
     "help-report-until": "end time (default: now)",
@@ -17,6 +30,11 @@ MESSAGES: dict[str, str] = {
     "report-split-brains": "GROUPS THAT RAN ON TWO NODES",
     "report-outages": "OUTAGES",
     "report-no-outages": "No outage was recorded.",
+    "report-no-outages-covered": "No outage was recorded in the time that the history covers.",
+    "report-outages-unknown": "The outages of this period are unknown.",
+    "report-covers-all": "The history covers the whole period.",
+    "report-covers-part": "The history covers only {duration} of this period.",
+    "report-incomplete-group": "{group} was started too often for every outage to be logged.",
     "report-older": Plural(
         "{count} older outage omitted: narrow the period with --since and --until.",
         "{count} older outages omitted: narrow the period with --since and --until.",

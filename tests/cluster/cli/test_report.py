@@ -12,8 +12,8 @@ import pytest
 
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.outages import find_outages, format_downtime
-from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_timelines
-from hbcore.api.client.public import collect_history, connect
+from hbcore.api.analysis.timeline import MAX_GAP_S, Timeline, build_timelines
+from hbcore.api.client.public import OutageCollector, Period, connect
 from hbcore.cli.diagnose.report import Report
 from hbcore.engine.policy.majority import HOLD_OFF_DEADTIMES
 from hbcore.lab.lab import TEMPLATE_DIR
@@ -92,6 +92,7 @@ def test_outages_stay_the_same_after_the_nodes_return_and_a_change_of_deadtime(p
     for node in HOST:
         after = read_report(pair, node)
         assert after.outages[:2] == before.outages and not after.split_brains
+        assert [gap.since for gap in after.gaps] == [after.since], "one node was always up since the first start"
     assert "Disk is full" in pair.hbctl("node1", "events", "--since", "10m").out
 
 
@@ -99,8 +100,8 @@ def test_outages_stay_the_same_after_the_nodes_return_and_a_change_of_deadtime(p
 async def read_timelines(socket: str, since: float) -> dict[str, Timeline]:
     async with connect(socket) as client:
         status = await client.get_status()
-        history = await collect_history(client, status, since, status.at)
-    return build_timelines(history.segments, find_outages(history.events, status), history.clock_offsets_s)
+        history = await OutageCollector(since, with_up=True).update(client, status)
+    return build_timelines(history.up, find_outages(history.events, status))
 
 
 def test_timeline_agrees_with_the_report_and_shows_no_blackout_as_up(pair: Cluster) -> None:

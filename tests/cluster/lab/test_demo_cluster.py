@@ -14,8 +14,8 @@ import msgspec
 import pytest
 
 from hbcore.api.analysis.risks import list_risks
-from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_timelines
-from hbcore.api.client.public import collect_history, connect
+from hbcore.api.analysis.timeline import MAX_GAP_S, Timeline, build_timelines
+from hbcore.api.client.public import OutageCollector, Period, connect
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.demo.software import AGENTS, BOOT_SERVICE, SERVICES
 from hbcore.paths import LAB_MARKER
@@ -97,8 +97,8 @@ def test_timeline_does_not_show_a_group_as_up_while_its_check_fails_on_all_nodes
     async def read_timelines(since: float) -> dict[str, Timeline]:
         async with connect(cluster.socket("node1")) as client:
             status = await client.get_status()
-            history = await collect_history(client, status, since, status.at)
-        timelines = build_timelines(history.segments, [], history.clock_offsets_s)
+            history = await OutageCollector(since, with_up=True).update(client, status)
+        timelines = build_timelines(history.up, [])
         return {status.display_names[group]: timeline for group, timeline in timelines.items()}
 
     def has_alarm(node: str) -> bool:

@@ -108,7 +108,9 @@ def test_power_loss_of_the_first_sender_gives_one_alert_and_one_resolution(site:
     c.power_on("node1")
     inbox.expect("success", "node1", quiet_s=5)
     wait_healthy(c)
-    outages = json.loads(c.hbctl("node2", "report", "--json").out)["outages"]
+    report = json.loads(c.hbctl("node2", "report", "--json").out)
+    assert report["covered"] and report["gaps"][0]["since"] == report["since"] and not report["damaged_records"]
+    outages = report["outages"]
     (outage,) = (item for item in outages if item["cause"] == "node-lost")
     assert (outage["group"], outage["source"]) == ("website", "node1") and outage["until"]
     print(c.hbctl("node2", "report").out)

@@ -5,6 +5,7 @@ Judged by the client and by a capture on the switch.
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 import time
@@ -67,6 +68,10 @@ class Releases:
         """Give the baseline another wire version."""
         with (self._former / "hbcore/model/heartbeat.py").open("a") as file:
             file.write("VERSION -= 1\n")
+
+    @property
+    def former_hbctl(self) -> tuple[str, ...]:
+        return "env", f"PYTHONPATH={self._former}", sys.executable, "-P", "-m", "hbcore.cli.hbctl"
 
     @property
     def command(self) -> tuple[str, ...]:
@@ -136,6 +141,28 @@ def test_upgrade_and_refused_downgrade_lose_no_requests(releases: Releases) -> N
             wait_event(c, "node1", "reload-older-release", timeout=20)
             assert c.status("node1")["version"] == __version__
         assert_nothing_lost(c.report(started_at))
+
+
+def test_report_has_every_outage_throughout_an_upgrade(releases: Releases) -> None:
+    def list_outages(node: str, *, former: bool) -> list[str] | None:
+        """Return where each outage ended, or None while a node's history is missing."""
+        words = ("report", "--since", f"{started_at:.0f}", "--json")
+        report = json.loads((c.run(node, *releases.former_hbctl, *words) if former else c.hbctl(node, *words)).out)
+        assert not report.get("damaged_records") and not report.get("unread_files")
+        return None if report["missing"] else [outage["destination"] for outage in report["outages"]]
+
+    with Cluster(command=releases.command) as c:
+        c.start()
+        reset_cluster(c)
+        started_at = time.time()
+        destinations = []
+        for node, former in (("node2", True), ("node1", False), ("node2", False)):
+            releases.install(HOST[node], former=former)
+            replace_pulse(c, node)
+            assert c.hbctl(node, "group", "move", VIP, HOST[node], "--yes").code == 0
+            destinations.append(HOST[node])
+            for asked, is_former in (("node1", False), ("node2", False), (node, True)):
+                assert until(partial(list_outages, asked, former=is_former), 30, 1.0) == destinations
 
 
 @pytest.mark.parametrize("fencing", [True, False], ids=["fenced", "unfenced"])

@@ -18,9 +18,11 @@ from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
-from hbcore.history import quota, store
+from hbcore.history import quota, segments, store
 from hbcore.history.event_log import EventLog
-from hbcore.history.store import HistoryStore, read_segment
+from hbcore.history.segments import read_segment
+from hbcore.history.store import HistoryStore
+from hbcore.host.process import threads
 from hbcore.model.effects import LogEvent
 from tests.support.daemon.real_node import START_TIMEOUT_S, running_node
 from tests.support.engine.single_node import SingleNode, owner_node
@@ -48,14 +50,14 @@ class Daemon:
     def look(self, status: ClusterStatus) -> None:
         self.generation += 1
         self.chronicle.sample_status(self.generation, lambda: status)
-        assert self.chronicle._writer.flush(60)
+        assert self.chronicle._writer.flush(60) and threads.wait_until_idle(self.chronicle._reader, 60)
 
     def parts(self) -> list[Path]:
         return sorted((self.state / quota.HISTORY_DIR).iterdir())
 
     def past(self, at: float) -> HistorySegment:
         assert self.chronicle._writer.flush(60)
-        return msgspec.json.decode(read_segment(self.state / quota.HISTORY_DIR, "node1", at), type=HistorySegment)
+        return read_segment(self.state / quota.HISTORY_DIR, "node1", at)
 
 
 def test_steady_state_produces_no_delta() -> None:
@@ -162,13 +164,15 @@ def test_truncated_segment_is_read_up_to_its_last_complete_record(tmp_path: Path
 
 def test_history_is_pruned_to_its_size_and_age_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "MAX_HISTORY_BYTES", 200_000)
-    monkeypatch.setattr(store, "SEGMENT_BYTES", 20_000)
+    monkeypatch.setattr(segments, "SEGMENT_BYTES", 20_000)
+    monkeypatch.setattr(store, "SYNC_DELAY_S", 0.0)
     daemon, single_node = Daemon(tmp_path), owner_node()
     folder = tmp_path / quota.HISTORY_DIR
     folder.mkdir()
-    old = int((time.time() - store.RETENTION_S - 86400) * 1000)
+    old = int((time.time() - segments.RETENTION_S - 86400) * 1000)
     for name in (old, old + 1000):
         (folder / f"{name:013d}").write_bytes(b"{}\n")
+    daemon.look(status_of(single_node))
     daemon.look(status_of(single_node))
     assert [path.name for path in daemon.parts()][:-1] == [f"{old + 1000:013d}"], (
         "only one segment per pass is deleted for its age"
@@ -196,7 +200,7 @@ def test_history_is_pruned_further_when_the_disk_is_nearly_full(tmp_path: Path) 
     for number in range(1, 11):
         (tmp_path / f"{int(time.time() * 1000) + number}").write_bytes(bytes(100_000))
     for quota_bytes, remaining in ((10_000_000, 10), (500_000, 2)):
-        store._prune_segments(tmp_path, time.time(), quota_bytes)
+        segments.prune(segments.list_segments(tmp_path), time.time(), quota_bytes)
         assert len(list(tmp_path.iterdir())) == remaining
 
 
@@ -225,13 +229,11 @@ def test_recording_resumes_with_a_full_status_after_a_write_error(
 def test_extreme_time_selects_the_nearest_segment(tmp_path: Path) -> None:
     for name in ("1000", "2000"):
         (tmp_path / name).touch()
-    first, last = (
-        msgspec.json.decode(read_segment(tmp_path, "node1", at), type=HistorySegment) for at in (-1e308, 1e308)
-    )
+    first, last = (read_segment(tmp_path, "node1", at) for at in (-1e308, 1e308))
     assert first.next_start == 2 and last.previous_start == 1
 
 
-@pytest.mark.parametrize("gap_s", [30.0, 3600.0], ids=["rollover", "paused"])
+@pytest.mark.parametrize("gap_s", [30.0, 3600.0, -3600.0], ids=["rollover", "paused", "set-back"])
 def test_closed_segment_reaches_as_far_as_the_node_has_watched(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, gap_s: float
 ) -> None:
@@ -239,8 +241,8 @@ def test_closed_segment_reaches_as_far_as_the_node_has_watched(
     status = status_of(owner_node())
     daemon.look(status)
     daemon.look(replace(status, at=status.at + 30))
-    if gap_s <= store.MAX_SAMPLE_GAP_S:
-        monkeypatch.setattr(store, "SEGMENT_DURATION_S", 0.0)
+    if abs(gap_s) <= store.MAX_SAMPLE_GAP_S:
+        monkeypatch.setattr(segments, "SEGMENT_DURATION_S", 0.0)
     time.sleep(0.002)  # segments are named by the millisecond
     daemon.look(replace(status, at=status.at + 30 + gap_s))
     assert len(daemon.parts()) == 2
@@ -256,3 +258,15 @@ async def test_only_the_segment_that_is_being_written_is_open(tmp_path: Path) ->
     assert (await read_newest(daemon)).is_open
     successor = await read_newest(Daemon(tmp_path))
     assert successor.records and not successor.is_open
+
+
+def test_idle_node_records_that_it_is_still_watching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon = Daemon(tmp_path)
+    status = replace(status_of(owner_node()), at=time.time() - 40)
+    daemon.look(status)
+    daemon.look(replace(status, at=status.at + 10))
+    monkeypatch.setattr(store, "MARK_INTERVAL_S", 0.0)
+    daemon.look(replace(status, at=status.at + 20))
+    daemon.chronicle.stop()
+    first, mark, last = (record.at for record in daemon.past(0).records)
+    assert (first, mark) == (status.at, status.at + 20) and last >= status.at + 40

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.history_summary import convert_to_page
 from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     Action,
@@ -36,7 +37,14 @@ from hbcore.api.schema.agents import (
     OutputParams,
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
-from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
+from hbcore.api.schema.events import (
+    ArchivePage,
+    ArchiveParams,
+    ClusterEvent,
+    HistoryParams,
+    HistoryRecord,
+    HistorySegment,
+)
 from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.api.schema.protocol import API_VERSION
 from hbcore.api.schema.replication import ConfigVersionInfo
@@ -154,6 +162,9 @@ class FakeBackend:
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         server = LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")
         return [LvsDirector(node="node1", services=[LvsService(endpoint="10.0.0.100:80", servers=[server])])]
+
+    async def get_archive(self, params: ArchiveParams) -> ArchivePage:
+        return convert_to_page(await self.get_history(HistoryParams(at=params.since, node=params.node)), params)
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         return HistorySegment(

@@ -38,6 +38,8 @@ KNOWN_STATE_FILES = {
     "last-served.json",
     ".last-served.json.new",
     quota.HISTORY_DIR,
+    quota.EVENTS_DIR,
+    quota.OUTAGES_DIR,
     RECORDINGS_DIR,
 }
 EXIT_TIMEOUT_S = 15.0

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.history_summary import convert_to_page
 from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     Action,
@@ -37,7 +38,14 @@ from hbcore.api.schema.agents import (
     OutputParams,
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
-from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
+from hbcore.api.schema.events import (
+    ArchivePage,
+    ArchiveParams,
+    ClusterEvent,
+    HistoryParams,
+    HistoryRecord,
+    HistorySegment,
+)
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import API_VERSION, BackendCapabilities
 from hbcore.api.schema.status import (
@@ -252,6 +260,9 @@ class FakeCluster:
         command_id = len(self.actions)
         self._tasks[command_id] = asyncio.create_task(self._run(plan.effects, action, actor))
         return ActionResponse(accepted=True, plan=plan, command_id=command_id)
+
+    async def get_archive(self, params: ArchiveParams) -> ArchivePage:
+        return convert_to_page(await self.get_history(HistoryParams(at=params.since, node=params.node)), params)
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         """Return all of `records` as one segment."""

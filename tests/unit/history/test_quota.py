@@ -8,7 +8,15 @@ from pathlib import Path
 import pytest
 
 from hbcore.history import quota, recording_retention
-from hbcore.history.quota import HISTORY_DIR, MAX_HISTORY_BYTES, MAX_TOTAL_BYTES, RECORDINGS_DIR, split_quota
+from hbcore.history.quota import (
+    EVENTS_DIR,
+    HISTORY_DIR,
+    MAX_HISTORY_BYTES,
+    MAX_TOTAL_BYTES,
+    OUTAGES_DIR,
+    RECORDINGS_DIR,
+    split_quota,
+)
 
 MB = 1 << 20
 
@@ -16,10 +24,12 @@ MB = 1 << 20
 @pytest.mark.parametrize("free", [0, 10 * MB, 100 * MB, 1000 * MB])
 @pytest.mark.parametrize("history", [0, 5 * MB, 50 * MB])
 @pytest.mark.parametrize("others", [0, 60 * MB])
-def test_total_quota_never_exceeds_the_space_left_free(free: int, history: int, others: int) -> None:
-    quotas = split_quota(free, history, others)
-    total = min(history, quotas[HISTORY_DIR]) + quotas[RECORDINGS_DIR]
-    assert total <= min(MAX_TOTAL_BYTES, (free + history + others) // 2) and quotas[HISTORY_DIR] <= MAX_HISTORY_BYTES
+@pytest.mark.parametrize("archive", [0, 2 * MB])
+def test_total_quota_never_exceeds_the_space_left_free(free: int, history: int, others: int, archive: int) -> None:
+    sizes = {HISTORY_DIR: history, RECORDINGS_DIR: others, EVENTS_DIR: archive, OUTAGES_DIR: archive}
+    quotas = split_quota(free, sizes)
+    total = quotas.pop(RECORDINGS_DIR) + sum(min(sizes[name], limit) for name, limit in quotas.items())
+    assert total <= min(MAX_TOTAL_BYTES, (free + sum(sizes.values())) // 2) and quotas[HISTORY_DIR] <= MAX_HISTORY_BYTES
 
 
 def test_history_usage_reduces_the_recordings_quota(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -223,6 +223,8 @@ async def test_viewer_can_call_only_viewer_methods(server: ApiServer, path: Path
                 "resource": "httpd",
                 "name": "x",
                 "at": 0,
+                "archive": "events",
+                "since": 0,
             }
             response = await client.request(json.dumps({"id": 3, "method": name, "params": params}))
             assert ("error" in response) == (method.min_role != "viewer")

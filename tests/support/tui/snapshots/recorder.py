@@ -154,6 +154,7 @@ def _fix_environment(loop: asyncio.AbstractEventLoop, clock: FrozenClock, langua
         stack.enter_context(i18n.use_language({"HBCORE_LANG": language}))
         stack.enter_context(mock.patch("screens.welcome.__version__", "1.0.0"))
         stack.enter_context(mock.patch("screens.setup.provision.ProvisionSession", FakeProvisionSession))
+        stack.enter_context(mock.patch("hbcore.api.server.connection.time", clock))  # it answers "ping" with the time
         for name, module in list(sys.modules.items()):
             if name.startswith(("hbtui.", "screens.", "hbcore.api.client.")) and vars(module).get("time") is time:
                 stack.enter_context(mock.patch.object(module, "time", clock))

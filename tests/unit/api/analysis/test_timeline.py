@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.history_summary import merge_summaries, summarize_segment
 from hbcore.api.analysis.outages import Outage, OutageCause, OutageStep
-from hbcore.api.analysis.timeline import Period, build_timelines
-from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment, StatusDelta
+from hbcore.api.analysis.timeline import build_timelines
+from hbcore.api.schema.events import ClusterEvent, DamagedRecords, HistoryRecord, HistorySegment, Period, StatusDelta
 from hbcore.api.schema.status import GroupState
 from tests.support.api.memory_backend import sample_status
 
@@ -37,9 +38,10 @@ def make_outage(cause: OutageCause, hour: float, duration_s: float | None) -> Ou
     return Outage(group=GROUP.name, title="web", cause=cause, source=NODE1, since=since, until=until, steps=steps)
 
 
-def draw(segments: list[HistorySegment], *outages: Outage, offsets_s: dict[str, float] | None = None) -> str:
+def draw(segments: list[HistorySegment], *outages: Outage) -> str:
     """Return a symbol for each of the first six hours."""
-    timeline = build_timelines(segments, outages, offsets_s or {})[GROUP.name]
+    up = merge_summaries([summarize_segment(segment, "events") for segment in segments]).up
+    timeline = build_timelines(up, outages)[GROUP.name]
     return "".join(SYMBOLS[timeline.classify(Period(hour * HOUR, (hour + 1) * HOUR))] for hour in range(6))
 
 
@@ -59,9 +61,10 @@ def test_another_node_fills_the_gap_of_one_that_was_down() -> None:
     assert draw([*own, record_segment(NODE2, {0: "started", 4.5: "started"})]) == "______"
 
 
-def test_history_of_a_peer_counts_by_the_reference_clock() -> None:
-    ahead = record_segment(NODE2, {2: "started", 5: "started"})
-    assert draw([ahead], offsets_s={NODE2: 2 * HOUR}) == "___???"
+def test_status_is_unknown_after_a_damaged_record() -> None:
+    segment = record_segment(NODE1, {0: "started", 2: "started", 3: "started"}, open_until=6)
+    damaged = [DamagedRecords(since=2 * HOUR, until=3 * HOUR, count=1)]
+    assert draw([replace(segment, damaged=damaged)]) == "__????"
 
 
 def test_event_from_a_clock_that_is_ahead_does_not_extend_a_segment() -> None:
