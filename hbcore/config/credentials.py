@@ -46,11 +46,16 @@ def _check_command(command: str, line: int, report: ProblemReport) -> None:
         report.refuse(line, "secret-in-command", program=argv[0])
 
 
-def find_unsigned_links(config: ClusterConfig, keys: Keyring | None) -> tuple[Problem, ...]:
-    """Refuse `crc` unless all links are serial lines. A key is accepted even if `auth` does not select it."""
+def find_forgeable_keys(config: ClusterConfig, keys: Keyring | None) -> tuple[Problem, ...]:
+    """Refuse `crc` and guessable keys unless all links are serial lines.
+
+    That includes the keys that `auth` does not select, because a heartbeat may be signed with any.
+    """
     report = ProblemReport("authkeys")
     if keys is not None and any(link.is_network for link in config.links):
         for key in keys.keys:
             if key.method is AuthMethod.CRC:
                 report.refuse(0, "key-crc-network", id=key.id)
+            elif key.is_guessable:
+                report.refuse(0, "key-guessable", id=key.id)
     return report.finish()

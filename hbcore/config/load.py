@@ -88,7 +88,7 @@ def load_config(
     )
     draft, cluster_problems = cluster.build_draft(parsed, node)
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
-    problems += (*credentials.find_secret_arguments(draft), *credentials.find_unsigned_links(draft, keys))
+    problems += (*credentials.find_secret_arguments(draft), *credentials.find_forgeable_keys(draft, keys))
     problems.sort(key=lambda p: (p.location.file, p.location.line))
     return LoadResult(draft if cluster.is_valid(draft, problems) else None, keys, tuple(problems), draft)
 

@@ -10,6 +10,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (safety.md 4, protection gap H7)
+MIN_GENERATED_KEY_DIGITS = 16  # 64 bits, as the instructions for heartbeat commonly generate
 TUNNEL_KEY = "tunnel.key"  # a server's credential
 TUNNEL_PEM = "tunnel.pem"  # a witness's credential
 TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
@@ -48,8 +49,20 @@ class AuthKey(Struct, frozen=True):
     @property
     def bits(self) -> int:
         """The estimated strength: 4 bits per character for a hexadecimal secret, otherwise 6. CRC has 0."""
-        hexadecimal = all(char in b"0123456789abcdefABCDEF" for char in self.secret)
-        return len(self.secret) * (4 if hexadecimal else 6)
+        return len(self.secret) * (4 if self._is_hexadecimal else 6)
+
+    @property
+    def is_guessable(self) -> bool:
+        """True if one captured heartbeat is enough to find the key by trying. That includes CRC, which has none.
+
+        A short key that is not hexadecimal is nearly always a word or two, for which `bits` is far too high.
+        """
+        is_generated = self._is_hexadecimal and len(self.secret) >= MIN_GENERATED_KEY_DIGITS
+        return self.bits < MIN_STRONG_KEY_BITS and not is_generated
+
+    @property
+    def _is_hexadecimal(self) -> bool:
+        return all(char in b"0123456789abcdefABCDEF" for char in self.secret)
 
 
 class Keyring(Struct, frozen=True):

@@ -21,6 +21,7 @@ PROBLEM_FIXES = {
     "hostname-not-listed": "name",
     "key-weak": "key",
     "key-crc-network": "key",
+    "key-guessable": "key",
     "authkeys-mode": "mode",
     "guard-unsupported": "guard",
     "fast-needs-realtime": "realtime",

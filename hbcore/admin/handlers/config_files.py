@@ -72,8 +72,8 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
         after = {**after, "ha.cf": _keep_interface_names(old, new)}
     steps = list(_describe_private_files(directory, before, after))
     findings = check_files(directory, after)
-    if request.reload_keys:  # a rotation is the remedy for crc, and must keep the old key until its last step
-        findings = [finding for finding in findings if finding.code != "key-crc-network"]
+    if request.reload_keys:  # a rotation is the remedy for these, and must keep the old key until its last step
+        findings = [finding for finding in findings if finding.code not in ("key-crc-network", "key-guessable")]
     in_effect = dict(before)
     accepted = context.store.read_accepted_ha_cf()
     if request.clear_overrides and members.check_node_list(accepted, after.get("ha.cf")):

@@ -53,8 +53,8 @@ class _AuthkeysParser:
         if self.report.has_errors or self.signing_id is None:
             return None
         for key in self.keys.values():
-            # Whether crc is acceptable depends on the links; see `hbcore.config.credentials`.
-            if key.method is not AuthMethod.CRC and key.bits < MIN_STRONG_KEY_BITS:
+            # Whether a guessable key is acceptable depends on the links; see `hbcore.config.credentials`.
+            if not key.is_guessable and key.bits < MIN_STRONG_KEY_BITS:
                 args = {"id": key.id, "method": key.method, "bits": key.bits, "min_bits": MIN_STRONG_KEY_BITS}
                 self.report.warning(self.line_by_key[key.id], "key-weak", **args)
         return Keyring(self.signing_id, tuple(self.keys[i] for i in sorted(self.keys)))

@@ -344,6 +344,8 @@ AUTHKEYS = {
     "key {id}",
     "key-crc-network": "key {id} uses crc, so any host on the network can forge heartbeats and command the cluster: "
     "run `hbctl cluster rotate-key`",
+    "key-guessable": "key {id} is so short that a host on the network could guess it, and command the cluster: run "
+    "`hbctl cluster rotate-key`",
     "key-weak": "key {id} ({method}) has only {bits} bits; with fewer than {min_bits}, heartbeats could be forged: "
     "run `hbctl cluster rotate-key` to install a strong key on all nodes",
 }

@@ -41,7 +41,9 @@ def format_findings(problems: tuple[Problem, ...]) -> list[str]:
 def check_config(name: str, target: Path) -> list[str]:
     """Copy a configuration to `target` and return its findings, without checking this host's scripts and devices."""
     checked = run_preflight(copy_config(name, target), check_host=False)
-    outcomes = list_outcomes(checked.config, check_host=False) if checked.config else []
+    # Most of them have a key that is refused, which has no bearing on the outcomes.
+    config = run_preflight(target, check_host=False, defers_refusals=True).config
+    outcomes = list_outcomes(config, check_host=False) if config else []
     return format_findings((*checked.problems, *outcomes))
 
 

@@ -82,11 +82,24 @@ def test_path_of_a_secret_is_no_leak_to_a_witness() -> None:
 
 
 @pytest.mark.parametrize(("links", "count"), [("serial /dev/ttyS0", 0), ("serial /dev/ttyS0\nbcast eth0", 1)])
-@pytest.mark.parametrize("keys", ["1 crc", f"1 sha256 {'a' * 64}\n2 crc"])
-def test_crc_is_refused_on_a_network_even_if_another_key_signs(links: str, count: int, keys: str) -> None:
+@pytest.mark.parametrize(
+    ("keys", "codes"),
+    [
+        ("1 crc", ["key-crc-network"]),
+        (f"1 sha256 {'a' * 64}\n2 crc", ["key-crc-network"]),
+        (f"1 sha256 {'a' * 64}\n2 sha1 HI!", ["key-guessable"]),
+        ("1 sha1 verystrongsecretkey", ["key-guessable"]),
+        ("1 sha1 0576e27920f46d9", ["key-guessable"]),
+        ("1 sha1 0576e27920f46d92", []),
+        ("1 sha1 k7w2mzq9x4vbt8rjn3dhg5", []),
+    ],
+)
+def test_forgeable_key_is_refused_on_a_network_even_if_another_signs(
+    links: str, count: int, keys: str, codes: list[str]
+) -> None:
     config = load(ha_cf=f"node n1 n2\n{links}\n")
-    problems = credentials.find_unsigned_links(config, authkeys.parse(f"auth 1\n{keys}\n")[0])
-    assert [problem.code for problem in problems if problem.is_refusal] == ["key-crc-network"] * count
+    problems = credentials.find_forgeable_keys(config, authkeys.parse(f"auth 1\n{keys}\n")[0])
+    assert [problem.code for problem in problems if problem.is_refusal] == codes * count
 
 
 @pytest.mark.parametrize(

@@ -171,7 +171,7 @@ def test_authkeys_yields_all_keys_and_the_signing_key_id() -> None:
 
 @pytest.mark.parametrize("text", [f"'{HEX}", f"{HEX}'", f'"{HEX}', f"`{HEX}`"])
 def test_key_with_a_leading_or_trailing_quote_is_reported(text: str) -> None:
-    assert [p.code for p in authkeys.parse(f"auth 1\n1 sha1 {text}\n")[1]] == ["key-quotes", "key-weak"]
+    assert [p.code for p in authkeys.parse(f"auth 1\n1 sha1 {text}\n")[1]] == ["key-quotes"]
 
 
 @pytest.mark.parametrize("number, taken", [(0, True), (15, True), (16, False)])
@@ -187,11 +187,11 @@ def test_key_longer_than_256_characters_is_rejected() -> None:
 
 
 def test_weak_keys_give_warnings_on_their_lines() -> None:
-    text = f"auth 1\n1 crc\n2 sha1 {HEX}\n3 sha1 {HEX}{HEX}\n4 sha1 {'x' * 22}\n5 md5 {'x' * 21}\n"
+    text = f"auth 1\n1 crc\n2 sha1 {HEX}\n3 sha1 {HEX}{HEX}\n4 sha1 {'x' * 22}\n5 md5 {'a' * 31}\n"
     _, problems = authkeys.parse(text)
     assert [(p.location.line, p.code, dict(p.args).get("bits")) for p in problems] == [
         (3, "key-weak", "64"),
-        (6, "key-weak", "126"),
+        (6, "key-weak", "124"),
     ]
 
 
@@ -226,6 +226,6 @@ def test_key_never_appears_in_errors_or_repr(line: str, key: str, directory: Pat
     (directory / "authkeys").write_text("auth 1\n" + line.format(key=key) + "\n")
     loaded = load_config(directory)
     output = " ".join(format_problems(loaded.problems)) + repr(loaded)
-    assert any(p.location.file == "authkeys" and p.code != "key-weak" for p in loaded.problems)
+    assert any(p.location.file == "authkeys" and p.code not in ("key-weak", "key-guessable") for p in loaded.problems)
     assert key not in output
     assert key[2:] not in output

@@ -135,7 +135,7 @@ def test_documented_examples_are_valid(tmp_path: Path) -> None:
     for name, contents in (("three", three), ("witness", witness)):
         assert messages(load_config(write_config(tmp_path / name, contents), "node3")) == []
         problems = run_preflight(tmp_path / name, "node2", check_host=False).problems
-        assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-weak"], (
+        assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-guessable"], (
             "the example key is a placeholder"
         )
     config = load_config(tmp_path / "three").config
