@@ -67,6 +67,8 @@ def export_pacemaker(
     handover: Handover | None = None,
     paths: AgentPaths | None = None,
     known_properties: Collection[str] = (),
+    *,
+    trusts_witnesses: bool = False,
 ) -> PacemakerExport:
     """Translate a configuration. Apart from Corosync's new key, the same input gives the same files.
 
@@ -78,6 +80,8 @@ def export_pacemaker(
         paths: Where to look for agents, if not in the default places.
         known_properties: The cluster properties that the installed Pacemaker lists. A renamed one that is not among
             them keeps its old name, which every release reads.
+        trusts_witnesses: A witness may become a Pacemaker node. It then has the passwords, and can edit the CIB, which
+            gives it root on the servers. hbcored allows it neither, so it may well be a less protected machine.
 
     Raises:
         ControlError: The addresses do not match the nodes.
@@ -92,7 +96,10 @@ def export_pacemaker(
             element = SubElement(conversion.nodes, "node", id=str(corosync.get_node_id(config, node)), uname=node)
             add_attributes(element, "instance_attributes", {"standby": "on"})
     resources.add_groups(conversion, paths or AgentPaths(source.directory))
-    placement.add_constraints(conversion, [node for node in nodes if node in config.witnesses])
+    witnesses = [node for node in nodes if node in config.witnesses]
+    if witnesses and not trusts_witnesses:
+        conversion.error(source.locate_key("witness"), "export-witness-untrusted", nodes=", ".join(witnesses))
+    placement.add_constraints(conversion, witnesses)
     fencing.check_protection(conversion, nodes)
     _add_properties(conversion, fencing.add_devices(conversion), known_properties)
     _report_node_settings(conversion)

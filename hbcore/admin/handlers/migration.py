@@ -60,7 +60,7 @@ def inspect_migration(request: InspectMigration, context: AdminContext) -> NodeM
 @answer_query.register
 def export_handover(request: ExportHandover, context: AdminContext) -> HandoverExport:
     _require_root(context)
-    return preflight.export_handover(request.addresses)
+    return preflight.export_handover(request.addresses, trusts_witnesses=request.trusts_witnesses)
 
 
 @plan_change.register

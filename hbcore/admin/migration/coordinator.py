@@ -38,7 +38,12 @@ def open_cluster(stack: ExitStack, first: AdminChannel, open_host: ChannelFactor
 
 
 def plan_migration(
-    nodes: ClusterNodes, addresses: Sequence[str], absent: Collection[str], on_step: StepCallback
+    nodes: ClusterNodes,
+    addresses: Sequence[str],
+    absent: Collection[str],
+    on_step: StepCallback,
+    *,
+    trusts_witnesses: bool,
 ) -> ChangePlan:
     """Plan a new migration, or the rest of an interrupted one.
 
@@ -47,13 +52,16 @@ def plan_migration(
         addresses: NODE=IP[,IP] for Corosync, or nothing for the heartbeat addresses. A resume keeps those of before.
         absent: The unreachable nodes that the operator has confirmed to be off.
         on_step: Called before each step on each node.
+        trusts_witnesses: The operator lets a witness become a Pacemaker node.
 
     Raises:
         ControlError: The migration is refused. Nothing was changed.
     """
     states = _inspect(nodes, absent)
     schedule = sequence.schedule_forward(states, absent)
-    begin, findings = _check_cluster(nodes, states, addresses) if sequence.is_new(states) else (None, {})
+    begin, findings = (
+        _check_cluster(nodes, states, addresses, trusts_witnesses) if sequence.is_new(states) else (None, {})
+    )
     notes = [] if sequence.is_new(states) else [make_message("migration-note-resume")]
     if any(step == "commit" for step, _ in schedule):
         notes.append(make_message("migration-note-no-failover"))
@@ -101,13 +109,14 @@ def _inspect(nodes: ClusterNodes, absent: Collection[str]) -> NodeStates:
 
 
 def _check_cluster(
-    nodes: ClusterNodes, states: NodeStates, addresses: Sequence[str]
+    nodes: ClusterNodes, states: NodeStates, addresses: Sequence[str], trusts_witnesses: bool
 ) -> tuple[BeginMigration | None, dict[str, list[ConfigFinding]]]:
     """Return the request that begins a migration, or None if a finding is an error, and the findings by node."""
     for name, state in states.items():
         if not addresses and not state.addresses:
             raise ControlError("migration-no-address", node=name)
-    request = ExportHandover(addresses=[*addresses] or [f"{n}={','.join(s.addresses)}" for n, s in states.items()])
+    links = [*addresses] or [f"{name}={','.join(state.addresses)}" for name, state in states.items()]
+    request = ExportHandover(addresses=links, trusts_witnesses=trusts_witnesses)
     # Agents and secrets are looked up on each node, and a witness has neither.
     exports = {name: channel.query(request) for name, channel in nodes.channels.items()}
     findings = {name: export.findings for name, export in exports.items()}

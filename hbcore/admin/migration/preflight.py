@@ -67,7 +67,7 @@ def compute_basis(status: ClusterStatus) -> str:
     return hashlib.sha256(repr((digests, modes, pins)).encode()).hexdigest()
 
 
-def export_handover(addresses: Sequence[str]) -> HandoverExport:
+def export_handover(addresses: Sequence[str], *, trusts_witnesses: bool) -> HandoverExport:
     """Export the running cluster. A witness only checks the cluster, and returns no plan.
 
     Raises:
@@ -85,7 +85,13 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
         {pin.group: pin.node for pin in status.location_overrides},
     )
     known_properties = asyncio.run(fetch_cluster_properties())
-    export = export_pacemaker(source, parse_addresses(addresses), handover, known_properties=known_properties)
+    export = export_pacemaker(
+        source,
+        parse_addresses(addresses),
+        handover,
+        known_properties=known_properties,
+        trusts_witnesses=trusts_witnesses,
+    )
     findings = [_to_finding(problem) for problem in export.problems if problem.code != "export-alerts"]
     findings += _check_operators()
     if export.is_refused:

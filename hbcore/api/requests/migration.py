@@ -112,11 +112,13 @@ class ExportHandover(QueryRequest[HandoverExport], frozen=True, kw_only=True):
 
     Attributes:
         addresses: Each node's addresses on the Corosync links, as NODE=IP[,IP].
+        trusts_witnesses: A witness may become a Pacemaker node, which is trusted like a server.
     """
 
     COMMAND = "cluster migrate pacemaker"
 
     addresses: Annotated[list[str], Meta(max_length=256)]
+    trusts_witnesses: bool = False
 
 
 class _MigrationChange(ChangeRequest, frozen=True, kw_only=True):

@@ -25,8 +25,11 @@ from hbcore.paths import get_config_dir
 @argument("software", metavar="pacemaker", type=click.Choice(["pacemaker"]), help="help-export-format")
 @option("--output", metavar="DIR", required=True, help="help-export-output")
 @option("--address", "addresses", metavar="NODE=IP[,IP]", multiple=True, help="help-export-address")
+@option("--trust-witness", is_flag=True, help="help-trust-witness")
 @config_option
-def export_config(invocation: Invocation, software: str, output: str, addresses: Sequence[str]) -> int:
+def export_config(
+    invocation: Invocation, software: str, output: str, addresses: Sequence[str], trust_witness: bool
+) -> int:
     """Write the files, and print what was not translated.
 
     Returns:
@@ -37,7 +40,9 @@ def export_config(invocation: Invocation, software: str, output: str, addresses:
     """
     source = load_source(Path(invocation.config) if invocation.config else get_config_dir())
     known_properties = asyncio.run(fetch_cluster_properties())
-    result = export_pacemaker(source, parse_addresses(addresses), known_properties=known_properties)
+    result = export_pacemaker(
+        source, parse_addresses(addresses), known_properties=known_properties, trusts_witnesses=trust_witness
+    )
     directory = Path(output).absolute()
     written = [str(directory / name) for name in result.files]
     if result.is_refused:

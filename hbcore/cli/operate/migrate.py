@@ -20,10 +20,13 @@ from hbcore.messages import format_message
 
 @command
 @option("--address", "addresses", metavar="NODE=IP[,IP]", multiple=True, help="help-migrate-address")
+@option("--trust-witness", is_flag=True, help="help-trust-witness")
 @option("--rollback", is_flag=True, help="help-migrate-rollback")
 @option("--confirm-off", "absent", metavar="NODE", multiple=True, help="help-migrate-confirm-off")
 @confirmation_options
-def pacemaker(invocation: Invocation, addresses: Sequence[str], rollback: bool, absent: Sequence[str]) -> int:
+def pacemaker(
+    invocation: Invocation, addresses: Sequence[str], trust_witness: bool, rollback: bool, absent: Sequence[str]
+) -> int:
     if rollback and addresses:
         raise click.UsageError(format_message("migration-usage-address"))
     invocation = bypass_socket(invocation)
@@ -37,4 +40,5 @@ def pacemaker(invocation: Invocation, addresses: Sequence[str], rollback: bool, 
         nodes = coordinator.open_cluster(stack, stack.enter_context(invocation.open_channel()), invocation.open_channel)
         if rollback:
             return review_plan(invocation, coordinator.plan_rollback(nodes, absent, report_step))
-        return review_plan(invocation, coordinator.plan_migration(nodes, addresses, absent, report_step))
+        plan = coordinator.plan_migration(nodes, addresses, absent, report_step, trusts_witnesses=trust_witness)
+        return review_plan(invocation, plan)

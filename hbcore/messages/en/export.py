@@ -10,6 +10,8 @@ COMMAND_OUTPUT = {
     "help-export-output": "directory for the new files; existing files are never overwritten",
     "help-export-address": "a node's IP address on each Corosync link; repeat it for every node (default: one link, "
     "between the node names)",
+    "help-trust-witness": "let a witness become a Pacemaker node, which has the passwords and root access to the "
+    "servers",
     "export-config-error": "{location}: {error} (fix this and try again; `hbctl config check {path}` lists all errors)",
     "export-address-syntax": "--address {value} is invalid. Write a node and its IP addresses, as in "
     "node1=10.0.0.1,10.0.1.1.",
@@ -33,6 +35,8 @@ REFUSALS = {
     "as soon as its node is unreachable: add a fence device for each node with `hbctl fence add`",
     "export-unfenced-nodes": "there is no fence device for {nodes}, and Pacemaker recovers nothing until a lost node "
     "is fenced: add one with `hbctl fence add`",
+    "export-witness-untrusted": "as a Pacemaker node, witness {nodes} would have the passwords and root access to the "
+    "servers: add --trust-witness if it is as well protected as they are",
     "export-guard-required": "group {group} requires the kernel guard, which Pacemaker lacks: add a fence device for "
     "each node, or remove `guard: required`",
     "export-takeover": "Pacemaker cannot delay the takeover of group {group} or wait for an administrator: remove "

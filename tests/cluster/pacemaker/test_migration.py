@@ -71,7 +71,7 @@ def test_database_moves_to_pacemaker_without_a_restart_and_then_survives_a_power
 def test_owner_is_fenced_after_a_migration_with_a_witness(tmp_path: Path) -> None:
     with run_cluster(tmp_path, LEDGER_GROUP, "witness: [node3]\n", size=3) as c:
         c.wait_writing(c.node1)
-        assert c.admin.run(*MIGRATE)
+        assert c.admin.run(*MIGRATE, "--trust-witness")
         assert c.list_writers() == ["node1"] and c.rack.resets == []
         with c.rack.power_loss(c.node1):
             until(lambda: len(c.list_writers()) > 1, TIMEOUT_S, 0.5)

@@ -38,13 +38,21 @@ def write_cluster(directory: Path, groups: str, yaml: str = "", *, ha_cf: str = 
 
 
 def export(
-    config_dir: Path, handover: Handover | None = None, known_properties: Collection[str] = ()
+    config_dir: Path,
+    handover: Handover | None = None,
+    known_properties: Collection[str] = (),
+    trusts_witnesses: bool = True,
 ) -> PacemakerExport:
     """Export with one link. Instead of this host's agents, those in `config_dir`/ocf are installed."""
     source = load_source(config_dir)
     addresses = {node: [f"10.8.0.{number}"] for number, node in enumerate(source.config.nodes, 1)}
     return export_pacemaker(
-        source, addresses, handover, AgentPaths(config_dir, None, (), config_dir / "ocf"), known_properties
+        source,
+        addresses,
+        handover,
+        AgentPaths(config_dir, None, (), config_dir / "ocf"),
+        known_properties,
+        trusts_witnesses=trusts_witnesses,
     )
 
 

@@ -171,10 +171,17 @@ def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path
 
 
 def test_witness_without_fence_device_becomes_a_quorum_device(tmp_path: Path) -> None:
-    result = export(write_cluster(tmp_path, VIP, FENCING + "witness: [node3]", nodes=3))
+    result = export(write_cluster(tmp_path, VIP, FENCING + "witness: [node3]", nodes=3), trusts_witnesses=False)
     conf = result.files["corosync.conf"].text
     assert conf.count("nodeid") == 2
     assert result.arbiter == "node3" and "host: 10.8.0.3" in conf and "two_node" not in conf and "node3" not in conf
+
+
+def test_witness_becomes_a_node_only_if_it_is_trusted(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, VIP, "witness: [node3]", nodes=3)
+    refused = export(config_dir, trusts_witnesses=False)
+    assert not refused.files and "export-witness-untrusted" in [problem.code for problem in refused.problems]
+    assert "node3" in export(config_dir, trusts_witnesses=True).files["corosync.conf"].text
 
 
 def test_handover_form_neither_manages_nor_fences(tmp_path: Path) -> None:
