@@ -1,8 +1,8 @@
 """What is known about the services of the recipes (docs/decisions/0070-service-profiles.md).
 
 `PROFILES` is the only place for that knowledge. The commands that add a unit write its profile's settings to
-hbcore.yaml, so a later release can change them without changing a running cluster. The daemon reads only what keeps a
-database from being interrupted or from hanging: `recovery` and `kill_after_s`.
+hbcore.yaml, so a later release can change them without changing a running cluster. The exceptions are what keeps a
+database from being interrupted or from hanging: the daemon reads `recovery` and `kill_after_s` from the profile itself.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ PROFILES = (
 )
 
 # An OCF agent, its parameter, the values that name a package's own data, and that package's units.
-# The optional values are the agents' defaults.
+# A pattern that also matches an unset parameter is the agent's default.
 _PACKAGE_DATA = (
     ("pgsql", "pgdata", r"/var/lib/postgresql/(\d[\d.]*)/([\w.-]+)", [r"postgresql@\1-\2"]),
     ("pgsql", "config", r"/etc/postgresql/(\d[\d.]*)/([\w.-]+)/postgresql\.conf", [r"postgresql@\1-\2"]),

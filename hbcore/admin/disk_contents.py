@@ -65,7 +65,7 @@ def list_unmounted(resource: Resource, drbd_resources: Iterable[str] = ()) -> se
 def is_copy(names: set[str], original: set[str]) -> bool:
     """True if `names` include most of the `original` ones.
 
-    All would be too many: a running database has temporary files, and a home directory has a history of commands.
+    Even a good copy lacks some: a running database has temporary files, and a home directory has a command history.
     """
     significant = {name for name in original if not name.startswith(".")} or original
     return 2 * len(significant & names) > len(significant)

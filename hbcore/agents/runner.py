@@ -536,7 +536,8 @@ class ResourceRunner:
         if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
             return survivors, result
         details = await self._summarize_script(result, operation)
-        path = Path(agent.path.name) if filesystem.is_stock_agent(agent) else agent.path  # that file has not run
+        # `mount_helper` has run in place of the stock agent, so a message must not name that agent's file.
+        path = Path(agent.path.name) if filesystem.is_stock_agent(agent) else agent.path
         message = _describe_result(result, path, operation, request.timeout_ns, details or "-")
         return (result.outcome, *message), result
 

@@ -1,4 +1,4 @@
-"""Decide which unplanned outages no alert has reported yet, and when one of their own is due.
+"""Decide which unplanned outages no alert has reported yet, and when they get an alert of their own.
 
 An incident is a state, and a service that is restarted at once leaves none. Its outage is in the events, however, from
 which `find_outages` computes it for `hbctl report`. The same events say which alerts have been sent, so every node

@@ -21,7 +21,7 @@ RETRYABLE_ERRORS = (
     "no-response",
     "tunnel-no-heartbeat",
     "tunnel-unreachable",
-    "tunnel-full",  # short commands may have the connections, and must not fail a change halfway
+    "tunnel-full",  # short commands may hold all connections for a moment, which must not fail a change halfway
     "lost",
     "timeout",
     "bad-response",

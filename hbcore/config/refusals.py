@@ -1,4 +1,4 @@
-"""Apply the rules that an earlier release did not have to changes only (docs/decisions/0047).
+"""Enforce a new rule for changes, but not for what an earlier release has committed (docs/decisions/0047).
 
 An upgrade must not keep a node from starting, and nodes of two releases must agree on what their files mean. A parser
 or check that knows a stricter rule therefore calls `ProblemReport.refuse`, and still reads the setting as before. The

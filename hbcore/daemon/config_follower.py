@@ -166,7 +166,8 @@ class ConfigFollower:
             await self._release_groups()
             await self._poll_store()
             self._poll_hosts()
-            if self._status.refusals and self._inspection.due_s == math.inf:  # the remedy may be outside the store
+            # A refusal can be corrected without a new version, as by changing the owner of a hook.
+            if self._status.refusals and self._inspection.due_s == math.inf:
                 self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
             if self._must_load or self._inspection.due_s <= time.monotonic():
                 await self._call_helper(None, self._inspection)
@@ -210,7 +211,7 @@ class ConfigFollower:
             await self._set_edited(None)
 
     def _poll_hosts(self) -> None:
-        """Schedule an inspection if the file has changed from which the next start resolves the names in ha.cf."""
+        """Schedule an inspection if /etc/hosts has changed, because the next start resolves ha.cf's names there."""
         if (signature := _read_hosts_signature()) != self._hosts_signature:
             self._hosts_signature = signature
             self._has_hosts_changed = True

@@ -113,7 +113,7 @@ def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemRepo
 def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> None:
     """Refuse a link that another user controls, and mount points that conflict once their links are resolved."""
     targets = {}
-    mounted = {mount.directory for mount in list_mounts()}  # these are real paths, and may hang
+    mounted = {mount.directory for mount in list_mounts()}  # real paths already, and an access could hang
     for group in config.groups:
         local = (item for item in group.resources if item.filesystem and not is_network_share(item.filesystem[0]))
         for directory in sorted(set(map(find_mount_point, local)) - mounted - {""}):

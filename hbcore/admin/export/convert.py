@@ -131,7 +131,7 @@ def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str
     }
     if new_names := {old: new for old, new in RENAMED_PROPERTIES.items() if new in known}:
         properties = {new_names.get(name, name): value for name, value in properties.items()}
-        # An earlier release would ignore these names, and fence by its defaults. Now it refuses the whole CIB instead.
+        # An earlier release would ignore these names, and fence by its defaults. This makes it refuse the CIB instead.
         conversion.cib.set("crm_feature_set", RENAMING_FEATURE_SET)
     add_attributes(conversion.crm_config, "cluster_property_set", properties)
 

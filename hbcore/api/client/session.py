@@ -181,7 +181,8 @@ class ClientSession:
                 if error.code in MANUAL_RETRY_CODES:
                     delay = None
                 # A prompt takes the keyboard, so it may follow only the user's own request, never an automatic retry.
-                # Another session's prompt blocks the event loop, however, and so makes this attempt time out.
+                # Another session's prompt blocks the event loop, however, and so makes this attempt time out. A timeout
+                # therefore does not use up the request.
                 if error.code != "no-response":
                     self._may_log_in = delay is None and self._host_key_prompt is not None
                 attempt += 1

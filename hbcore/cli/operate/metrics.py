@@ -130,7 +130,7 @@ async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient],
     target = invocation.target or parse_target(None)
     prompt = None if target.is_local else get_host_key_prompt()
     try:
-        # The limit is for monitoring systems. A user may need longer to answer a prompt, and each call has its own.
+        # This limit is for monitoring systems. A user may need longer for a prompt, and each API call has a timeout.
         async with asyncio.timeout(None if prompt else TIMEOUT_S):
             return await query_node(request, target, tool="hbctl", role="viewer", host_key_prompt=prompt)
     except TimeoutError:

@@ -70,7 +70,8 @@ class VirtualServiceConfig(Struct, frozen=True):
             does not have this option.
         verifycert: "yes" for the system's certificate authorities, the path of a file with others, or "" for no
             verification. ldirectord does not have this option either.
-        httpstatus: The inclusive ranges of the HTTP statuses that pass; if empty, all below 400. Nor does it have this.
+        httpstatus: The inclusive ranges of the HTTP statuses that pass; if empty, all below 400 do. This option is
+            not in ldirectord either.
     """
 
     line: int

@@ -22,7 +22,7 @@ _TABS = re.compile(r"\t[ \t]*")
 _INVALID_TAIL = re.compile("[\ud800-\udfff].*")
 # Only YAML treats these as line breaks, so they would shift the reported line numbers.
 YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
-# What to suggest when a choice between these two, such as `guard`, is written as a boolean.
+# What to suggest for a boolean where the choices include "auto" and "off", as those of `guard` do.
 BOOLEAN_SUGGESTIONS = {**dict.fromkeys(TRUE_WORDS, "auto"), **dict.fromkeys(FALSE_WORDS, "off")}
 # PyYAML notices a missing colon, quote or bracket only on a later line.
 UNTERMINATED_CONTEXTS = (

@@ -79,8 +79,9 @@ class EditedFiles(msgspec.Struct, frozen=True):
 class SyncResult(msgspec.Struct, frozen=True):
     """The reply to a `SyncRequest`. `config` is the committed version, if the daemon has to load it.
 
-    `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting. `members_error` is
-    set if hbcored ignores that file because of its node list. `refusals` are those of the committed version.
+    `ha_cf_error` is the first error in ha.cf that would keep hbcored from starting, after an edit of that file or of
+    /etc/hosts. `members_error` is set if hbcored ignores an edited ha.cf because of its node list. `refusals` are
+    those of the committed version.
     """
 
     config: ClusterConfig | None = None

@@ -81,7 +81,7 @@ class WriteProbe:
 
 async def _write_once(directory: str) -> WriteResult:
     # Unlike `python_argv`, this skips site-packages and the package's imports, to keep an idle node cheap.
-    # -I implies its -P.
+    # -I implies -P, so the current directory is not searched here either.
     try:
         process = await run_process([sys.executable, "-I", "-S", write_probe_helper.__file__, directory], None)
     except OSError:  # no process can be created now, which says nothing about the disk
