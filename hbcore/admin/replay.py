@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from hbcore import __version__
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.replay import ReplayDecision, ReplayDifference, ReplayResult
@@ -96,7 +98,7 @@ def _replay_step(
             result.decisions.append(
                 ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
             )
-    if list(effects) == list(step.effects) and failure == step.failure:
+    if failure == step.failure and list(step.effects) in (list(effects), _omit_due_times(effects)):
         return
     result.differing += 1
     if result.first_difference is None:
@@ -108,6 +110,11 @@ def _replay_step(
             failures[0] + _format_effects(node, names, only_recorded),
             failures[1] + _format_effects(node, names, only_replayed),
         )
+
+
+def _omit_due_times(effects: Sequence[Effect]) -> list[Effect]:
+    """Return the effects as 1.0.0 has recorded them. If the time changes a decision, the timeout differs too."""
+    return [replace(effect, due_ns=0) if isinstance(effect, RunOperation) else effect for effect in effects]
 
 
 # -- Descriptions ------------------------------------------------------------------------------------------------------

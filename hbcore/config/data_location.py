@@ -20,7 +20,7 @@ def check_data_locations(groups: Sequence[GroupDef], report: ProblemReport) -> N
         resources = list_resources_with_primaries(groups, group)
         if not any(find_mount_point(item) or item.base_kind == ZFS_AGENT for item in resources):
             for database in iter_moving_databases(group):
-                if database.may_be_script:  # heartbeat's files must start as they are; commands make this an error
+                if database.may_be_script:  # it may mount a disk itself; commands make this an error
                     report.warning(line, "database-without-storage", resource=database.name)
                 else:
                     report.refuse(line, "database-without-storage", resource=database.name)

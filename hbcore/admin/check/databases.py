@@ -27,7 +27,10 @@ def find_problems(config: ClusterConfig, node: str, previous: ClusterConfig | No
         if query is None or node not in group.prefer or (database.identity, mounts) in unchanged:
             continue
         directory = _ask_data_directory(query)
-        if directory and not any(_is_inside(directory, mount) for mount in mounts):
+        if not directory:  # a refusal would exclude every build of the database that lacks the tool
+            program = shlex.split(query.command)[0]
+            findings.warning(group.location.line, "database-location-unknown", resource=database.name, program=program)
+        elif not any(_is_inside(directory, mount) for mount in mounts):
             findings.error(group.location.line, "database-outside-storage", resource=database.name, path=directory)
     return findings.finish()
 

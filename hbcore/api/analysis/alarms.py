@@ -116,7 +116,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("tunnel",             "cluster", "no-changes",    command="system firewall"),
     Cause("forced-quorum",      "cluster", "no-failover"),
     Cause("config-diverged",    "cluster", "no-failover",   command="config history"),
-    Cause("config-refused",     "cluster", "as-before",     command="config check"),
+    Cause("config-refused",     "cluster", "refused",       command="config check"),
     Cause("config",             "cluster", "later"),
     Cause("membership",         "cluster", "no-failover"),
     Cause("secret",             "cluster", "later"),

@@ -42,8 +42,8 @@ MESSAGES: dict[str, str] = {
     "SSH, copies the configuration and the shared secrets, enables and starts hbcored, and lists what is missing for "
     "full protection, such as a fence device. No group is stopped. Repeat the command to resume it.",
     "example-node-add": "hbctl node add root@node3\nhbctl node add node3 --witness --host admin@node1 --sudo",
-    "help-node-remove": "Remove a node that is stopped or powered off, and rotate the keys over SSH. Stop it first "
-    "with `hbctl cluster stop --host NODE`. No group is stopped.",
+    "help-node-remove": "Remove a node that is stopped or powered off. Stop it first with `hbctl cluster stop --host "
+    "NODE`. No group is stopped. The keys are then rotated over SSH.",
     "example-node-remove": "hbctl node remove node3",
     "help-node-replace": "Replace a node that is stopped or powered off. The new node is set up as by `hbctl node "
     "add`, and becomes the preferred node of the old node's groups.",

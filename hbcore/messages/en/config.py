@@ -682,6 +682,8 @@ HOST_CHECKS = {
     "before it. If it replicates its data or needs none, set `local_data: accept` (`--local-data accept`)",
     "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "
     "group's disk there. If that is intended, set `local_data: accept` (`--local-data accept`)",
+    "database-location-unknown": "{program} did not say where {resource} keeps its data: make sure that this is on the "
+    "group's disk, or it would stay behind at a move",
     "disk-volume-unmanaged": "no resource activates the logical volume {device}, so a standby would use its old layout "
     "after lvextend or pvmove: put ocf:heartbeat:LVM-activate before it, or set `disk_claim: off` if each node has its "
     "own volume",

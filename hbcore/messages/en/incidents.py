@@ -141,7 +141,7 @@ MESSAGES: dict[str, str] = {
     "impact-one-copy": "there may be only one current copy of the data",
     "impact-no-changes": "the configuration cannot be changed, and a node that has missed a change cannot take over",
     "impact-later": "the next restart or failover may go wrong",
-    "impact-as-before": "the setting works as before the upgrade, which may be unsafe",
+    "impact-refused": "the setting is unsafe, and the next restart or failover may go wrong",
     "impact-old-keys": "whoever has that machine can take control of the cluster",
     "impact-unnoticed": "a failure would not be noticed",
     "impact-no-alerts": "a recipient is not told about faults",

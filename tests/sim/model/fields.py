@@ -314,6 +314,7 @@ FIELDS: dict[type, FieldSpec] = {
             "stop_evidence": lambda: None,
             "needs_restore": bool,
             "restore_until_ns": int,
+            "stop_due_ns": int,
             "is_stop_confirmed": bool,
             "is_used_by_other_group": bool,
             "has_timed_out": bool,

@@ -38,6 +38,8 @@ KNOWN_STATE_FILES = {
     ".incarnation.json.old",
     "last-served.json",
     ".last-served.json.new",
+    "key-holders.json",
+    ".key-holders.json.new",
     quota.HISTORY_DIR,
     RECORDINGS_DIR,
 }

@@ -120,6 +120,11 @@ def test_database_is_asked_where_its_data_is(
     assert not databases.find_problems(config, "node1", config), "it must not block an unrelated change"
 
 
+def test_database_that_cannot_be_asked_is_shown_as_unverified() -> None:
+    config = parse_valid("", "", f"node1 {IP} {DISK} systemd:postgresql@15-absent\n")
+    assert [problem.code for problem in databases.find_problems(config, "node1", None)] == ["database-location-unknown"]
+
+
 def test_drbd_device_that_a_script_promotes_is_refused_unless_stale_data_is_allowed(place: Path) -> None:
     command = f"group add {IP} promote Filesystem::/dev/drbd0::/srv/data::ext4"
     hbctl(place, command, refusal="drbd-not-promoted")

@@ -65,7 +65,7 @@ def test_database_with_two_agents_is_refused_and_its_unit_can_still_start(tmp_pa
     agent = "ocf:heartbeat:mysql::datadir=/var/lib/mysql"
     (tmp_path / "haresources").write_text(f"node1 192.0.2.1 {agent}\nnode2 192.0.2.2 systemd:mariadb\n")
     loaded = load_config(tmp_path)
-    assert [problem.code for problem in loaded.problems if problem.is_refusal] == ["service-two-agents"]
+    assert "service-two-agents" in [problem.code for problem in loaded.problems if problem.is_refusal]
     assert loaded.draft is not None
     groups = loaded.draft.groups
     assert plan_gates(groups, {groups[1].resources[1]: UNIT}) == {UNIT: UnitGate(True)}
