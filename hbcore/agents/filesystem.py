@@ -1,22 +1,32 @@
 """Run `mount_helper` in place of the stock Filesystem agent (docs/decisions/0060).
 
 The stock agent still declares and validates the parameters, so a resource means the same after a migration to
-Pacemaker. This module is separate from the helper so that the daemon does not load that.
+Pacemaker. This module is separate from the helper so that the daemon does not import that.
 """
 
 from __future__ import annotations
 
-import os
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from hbcore import python_argv
 from hbcore.agents import ocf
 from hbcore.agents.lookup import ResolvedAgent
 from hbcore.agents.script import ScriptRun
 
 AGENT = f"{ocf.DEFAULT_PROVIDER}:Filesystem"
 _STOCK_FUNCTION = b"\nFilesystem_stop()"  # in every version of resource-agents
+# The helper runs from memory. While pip or a downgrade replaces hbtui's files, it could not be imported, and that
+# failed monitor would restart the database.
+_SOURCES = {
+    "HBCORE_PATHS_SOURCE": (Path(__file__).parents[1] / "trusted_paths.py").read_text("utf-8"),
+    "HBCORE_HELPER_SOURCE": Path(__file__).with_name("mount_helper.py").read_text("utf-8"),
+}
+_LOADER = """import os, sys
+paths = sys.modules["hbcore.trusted_paths"] = type(sys)("trusted_paths")
+exec(os.environ.pop("HBCORE_PATHS_SOURCE"), vars(paths))
+exec(os.environ.pop("HBCORE_HELPER_SOURCE"))
+"""
 
 
 def is_stock_agent(agent: ResolvedAgent) -> bool:
@@ -29,6 +39,5 @@ def is_stock_agent(agent: ResolvedAgent) -> bool:
 
 def prepare_run(agent: ResolvedAgent, operation: str, env: Mapping[str, str]) -> ScriptRun:
     """Return the call of the helper, given the environment that the agent would get."""
-    python, *args = python_argv("hbcore.agents.mount_helper", str(agent.path))
-    search_path = {name: os.environ[name] for name in ("PYTHONPATH",) if name in os.environ}
-    return ScriptRun(Path(python), agent.kind, args, operation, {**env, **search_path})
+    args = ("-I", "-S", "-c", _LOADER, str(agent.path))
+    return ScriptRun(Path(sys.executable), agent.kind, args, operation, {**env, **_SOURCES})

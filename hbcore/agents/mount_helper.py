@@ -2,7 +2,7 @@
 
 The process takes that agent's parameters from the OCF environment, and exits with OCF codes. Its arguments are the
 stock agent's path and the action. It is a process because any access to a mount can hang, and it imports little because
-it runs for every monitor.
+it runs for every monitor. Of hbcore, it has only `trusted_paths`; see `filesystem`.
 
 A mount is identified by its entry in the kernel's mount table, never by the name of its device. Nothing is kept
 between runs, so a mount is adopted whoever has made it.
@@ -28,6 +28,7 @@ FAST_STOP_S = 6.0  # as in the stock agent
 REPORT_MARGIN_S = 1.0  # a stop gives up before it would be killed, so that it can say why
 _TRUE = ("yes", "true", "1", "on", "ja")  # ocf_is_true
 _SHARE_TYPES = ("nfs", "nfs4", "aznfs", "efs", "cifs", "smbfs", "smb3")
+_CACHING_REMOTE_TYPES = (*_SHARE_TYPES, "ceph", "lustre")
 # The types that `run_fsck=auto` skips, because the mount replays their journal.
 _UNCHECKED_TYPES = re.compile(r"ext3|ext4(dev)?|xfs|jfs|reiser(fs|4)|nss|v?fat|gfs2|ocfs2|lustre|zfs|cvfs|none")
 _FSCK_UNCORRECTED = 4  # fsck(8): lower exit codes mean that the file system is consistent now
@@ -36,7 +37,7 @@ _TAG_OPTION = re.compile(r"(?:(-U|--uuid[= ])|-L|--label[= ]) *")
 _PROPAGATION = re.compile(r"r?(shared|slave|private|unbindable)")
 
 # A line of proc_pid_mountinfo(5). `peers` is its "shared:N" field, or "".
-Mount = namedtuple("Mount", "id parent device root directory peers source")
+Mount = namedtuple("Mount", "id parent device root directory options peers fstype source")
 
 
 class MountError(Exception):
@@ -84,13 +85,14 @@ def start(directory: str) -> None:
     fstype = _get_parameter("fstype")
     type_args = ("-t", fstype) if fstype not in ("", "none") else ()
     options = _list_options()
+    words = _get_parameter("options").split()[1:]  # the stock agent passes these as arguments, as in "ro -o noexec"
     with _pin(directory) as target:
         # mount(8) applies these with a second call, which a pinned name would direct to the covered directory.
         is_pinned = target != (directory,)
         propagation = [option for option in options if is_pinned and _PROPAGATION.fullmatch(option)]
         flags = [option for option in options if is_pinned and _is_bind() and option not in ("bind", "rbind")]
         first = [option for option in options if option not in (*propagation, *flags)]
-        _run_checked("mount", *type_args, "-o", ",".join(first) or "defaults", "--source", source, *target)
+        _run_checked("mount", *type_args, "-o", ",".join(first) or "defaults", *words, "--source", source, *target)
     if flags:
         with _pin(directory) as target:
             _run_checked("mount", "-o", ",".join(["remount", "bind", *flags]), "--source", source, *target)
@@ -102,20 +104,23 @@ def start(directory: str) -> None:
 
 
 def stop(directory: str) -> None:
-    """Unmount the directory and what depends on it. The processes in the way get half of the time to exit."""
-    limit_s = int(_get_parameter("CRM_meta_timeout", "60000")) / 1000
-    patience_s = FAST_STOP_S if _get_parameter("fast_stop").lower() in _TRUE else limit_s
+    """Unmount the directory and what depends on it. The users of a busy mount get half of the remaining time."""
+    deadline_s = time.monotonic() + int(_get_parameter("CRM_meta_timeout", "60000")) / 1000 - REPORT_MARGIN_S
+    limit_s = FAST_STOP_S if _get_parameter("fast_stop").lower() in _TRUE else float("inf")
     delay_s = float(_get_parameter("signal_delay", "1"))
-    began_s = time.monotonic()
+    busy_since_s = None
     while mounts := _list_next_unmounts(directory):
         if any([_unmount(mount) for mount in mounts]):  # noqa: C419 - each one is tried
+            busy_since_s = None  # the users of the next mount have not been asked to exit yet
             continue
-        elapsed_s = time.monotonic() - began_s
+        now_s = time.monotonic()
+        busy_since_s = busy_since_s or now_s
+        elapsed_s, patience_s = now_s - busy_since_s, min(limit_s, deadline_s - busy_since_s)
         if _get_parameter("force_unmount", "true").lower() in (*_TRUE, "safe", "move"):
             is_overdue = elapsed_s >= patience_s / 2
             names = _get_parameter("kill_signals", "KILL") if is_overdue else _get_parameter("term_signals", "TERM")
-            _signal_holders(mounts, names.split())
-        if elapsed_s >= min(patience_s, limit_s - REPORT_MARGIN_S):
+            _signal_holders(mounts, names.upper().split())
+        if elapsed_s >= patience_s:
             raise MountError(f"could not unmount {mounts[0].directory}")
         time.sleep(min(delay_s, patience_s / 8))
 
@@ -174,12 +179,25 @@ def _unmount(mount: Mount) -> bool:
     """Try to unmount. Return True if the mount is gone, for whatever reason."""
     force = ("--force",) if _get_parameter("fstype") in _SHARE_TYPES else ()
     path = Path(mount.directory)
+    if mount.fstype in _CACHING_REMOTE_TYPES and "rw" in mount.options.split(","):
+        _flush_share(mount.directory)
     with suppress(OSError, MountError), _pin(str(path.parent), is_for_child=True) as (*_, parent):
         # The kernel does not let anybody replace a mount point, so only the directories above it need pinning.
         target = os.path.join(parent, path.name)
         if parent == str(path.parent) or _read_mount_id(target, os.O_NOFOLLOW) == mount.id:
             _run("umount", "--no-canonicalize", *force, "--", target)
     return all((other.id, other.directory) != (mount.id, mount.directory) for other in _read_mounts())
+
+
+def _flush_share(directory: str) -> None:
+    """Wait until the server answers, and has this node's cached writes.
+
+    A forced unmount takes a share out of the mount table even without its server. It would count as stopped, although
+    its last writes are lost, or still on their way to overwrite the next owner's. The stop must hang before that.
+    """
+    with suppress(OSError):  # an error, such as ESTALE, is an answer too
+        os.statvfs(directory)  # unlike sync, this can be killed, and works where root is denied access
+        _run("sync", "--file-system", f"{directory}/.")
 
 
 def _signal_holders(mounts: Collection[Mount], names: Collection[str]) -> None:
@@ -286,7 +304,8 @@ def _read_mounts(pid: str = "self") -> list[Mount]:
         head, _, tail = line.partition(" - ")
         fields = [re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), field) for field in head.split(" ")]
         peers = next((field for field in fields[6:] if field.startswith("shared:")), "")
-        mounts.append(Mount._make([*fields[:5], peers, tail.split(" ")[1].replace(r"\040", " ")]))
+        fstype, source, *_ = tail.split(" ")
+        mounts.append(Mount._make([*fields[:6], peers, fstype, source.replace(r"\040", " ")]))
     return mounts
 
 
@@ -303,7 +322,8 @@ def _get_parameter(name: str, default: str = "") -> str:
 
 
 def _list_options() -> list[str]:
-    return list(filter(None, _get_parameter("options").split(",")))
+    first_word, *_ = *_get_parameter("options").split(), ""
+    return list(filter(None, first_word.split(",")))
 
 
 def _is_bind() -> bool:

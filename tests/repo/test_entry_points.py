@@ -29,7 +29,6 @@ ENTRY_POINTS = {
     "hbcore.cli.install.documentation",
     "hbcore.daemon",
     "hbcore.host.storage.claim_helper",
-    "hbcore.agents.mount_helper",
     "hbcore.lab",
     "hbcore.lab.pacemaker",
     "hbcore.lab.probes.arp",

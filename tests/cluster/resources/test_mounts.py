@@ -135,6 +135,23 @@ def test_stop_of_a_bind_mount_ends_every_kind_of_holder_and_nothing_else(host: H
     assert host.list_mounts() == ["source"]
 
 
+def test_stubborn_user_of_a_submount_does_not_get_those_of_the_disk_killed(host: Host) -> None:
+    disk = host.add_disk()
+    host.require("start", disk, host.data)
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(host.data / "below"))
+    stubborn = host.hold(f"os.chdir('{host.data}/below'); signal.signal(signal.SIGTERM, signal.SIG_IGN)")
+    database = host.hold(f"os.chdir('{host.data}')")
+    host.require("stop", disk, host.data, fast_stop="yes")
+    assert (stubborn.poll(), database.poll()) == (-signal.SIGKILL, -signal.SIGTERM)
+
+
+@pytest.mark.parametrize("options", [" noexec,nodev ", "noexec -o nodev"])
+def test_options_are_split_into_words_as_by_the_stock_agent(host: Host, options: str) -> None:
+    host.require("start", host.add_disk(), host.data, options=options)
+    flags = os.statvfs(host.data).f_flag
+    assert flags & os.ST_NOEXEC and flags & os.ST_NODEV
+
+
 def test_stop_of_a_recursive_bind_mount_leaves_the_mounts_below_its_source(host: Host) -> None:
     source = host.root / "source"
     run("mount", "--mkdir", host.add_disk(), str(source / "disk"))

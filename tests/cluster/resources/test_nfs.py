@@ -52,6 +52,11 @@ export HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state
 setsid python -m hbcore.cli.hbcored >>/run/host/hbcored.err 2>&1 &
 """
 )
+CACHED_WRITER = """import os, signal
+os.write(os.open("/home/app/data/ledger", os.O_WRONLY | os.O_CREAT), b"cached")
+os.mkdir("/run/written")
+signal.pause()
+"""
 HANG_S = 30.0  # long enough for a status call to time out (20 s) and the next one to begin
 FETCH_PAGE = f"wget -q -T 5 -t 1 -O - http://{VIP}/"
 
@@ -106,3 +111,25 @@ def test_nfs_site_moves_and_a_hung_server_raises_an_alarm_without_failover(tmp_p
         cluster.unplug()
         until(lambda: "alarm-share" not in str(status(cluster, "two")), 150)
         until(lambda: "from the share" in cluster.run("one", FETCH_PAGE), 30)
+
+
+@pytest.mark.slow
+def test_lost_share_stays_mounted_until_its_cached_writes_have_arrived(tmp_path: Path) -> None:
+    """Otherwise the stop would succeed, and they would be lost, or overwrite what the next owner writes."""
+
+    def operate(action: str) -> str:
+        parameters = f"OCF_RESKEY_device={SERVER}:/ OCF_RESKEY_directory=/home/app/data OCF_RESKEY_fstype=nfs"
+        helper = f"timeout -s KILL 15 python -m hbcore.agents.mount_helper Filesystem {action}"
+        return cluster.run("one", f"{parameters} {helper} >>/run/host/helper.log 2>&1; echo $?").split()[-1]
+
+    with UmlCluster(("one", "two", "files"), tmp_path, VIP) as cluster:
+        cluster.run("files", START_NFS_SERVER)
+        cluster.run("one", LOAD_MODULES % "nfsv4" + "install -d -o nobody /home/app")
+        assert [operate(action) for action in ("start", "stop", "monitor", "start")] == ["0", "0", "7", "0"]
+        cluster.run("one", f"setsid python -c '{CACHED_WRITER}' >/dev/null 2>&1 &")
+        until(lambda: "written" in cluster.run("one", "ls /run"), 60, 1)
+        cluster.unplug("files")
+        assert "0" not in [operate("stop"), operate("stop")]
+        cluster.unplug()
+        until(lambda: operate("stop") == "0", 150)
+        assert cluster.run("files", "cat /run/data/ledger").strip() == "cached"

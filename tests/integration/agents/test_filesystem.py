@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import venv
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -41,6 +42,16 @@ async def test_mount_table_replaces_only_the_stock_agent(sandbox: RunnerSandbox)
     assert await probe(sandbox, "//proc/") is OperationOutcome.RUNNING
     sandbox.add_script("Filesystem", "echo running")
     assert await probe(sandbox, sandbox.directory) is OperationOutcome.RUNNING
+
+
+async def test_monitor_works_while_an_upgrade_has_removed_the_package(
+    sandbox: RunnerSandbox, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    venv.create(tmp_path / "empty", symlinks=True)
+    monkeypatch.setattr("sys.executable", str(tmp_path / "empty/bin/python"))
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    sandbox.add_script("Filesystem", "Filesystem_stop() { :; }", PROVIDER)
+    assert await probe(sandbox, "/proc") is OperationOutcome.RUNNING
 
 
 async def test_deeper_monitor_is_left_to_the_stock_agent(sandbox: RunnerSandbox) -> None:
