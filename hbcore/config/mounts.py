@@ -110,6 +110,11 @@ def get_volume_group(resource: Resource) -> str:
     return resource.parameters.get(parameter, "").removeprefix("/dev/")
 
 
+def get_pool(resource: Resource) -> str:
+    """Return the ZFS pool that the resource imports, or ""."""
+    return resource.parameters.get("pool", "") if resource.base_kind == ZFS_AGENT else ""
+
+
 def is_bind_mount(resource: Resource) -> bool:
     return not {"bind", "rbind"}.isdisjoint(resource.mount_options)
 
@@ -145,6 +150,11 @@ def is_writable_local_mount(resource: Resource) -> bool:
     """True for a file system that two nodes would corrupt by mounting it at the same time."""
     _, _, fstype = resource.filesystem or ("", "", "")
     return mounts_block_device(resource) and fstype not in CLUSTER_FILE_SYSTEMS and not is_read_only_mount(resource)
+
+
+def is_writable_share(resource: Resource) -> bool:
+    device, _, _ = resource.filesystem or ("", "", "")
+    return is_network_share(device) and not is_read_only_mount(resource)
 
 
 def is_read_only_mount(resource: Resource) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
-from hbcore.config.mounts import find_mount_point, iter_mounts, mounts_block_device
+from hbcore.config.mounts import find_mount_point, get_pool, iter_mounts, mounts_block_device
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource
@@ -27,8 +27,12 @@ def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None
         _check_late_mounts(group, report)
 
 
-def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, str], report: ProblemReport) -> None:
-    """Reject duplicate and wrongly nested mount points. `targets` has the real paths of those that are links."""
+def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, Sequence[str]], report: ProblemReport) -> None:
+    """Reject duplicate and wrongly nested mount points.
+
+    `targets` has what only a host can know: the real path of a mount point, by its configured path, and the mount
+    points of a ZFS pool, parents first, by its name.
+    """
     by_name = {group.name: group for group in groups}
     owners: dict[PurePosixPath, GroupDef] = {}
     for group in groups:
@@ -64,9 +68,9 @@ def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
             report.refuse(group.location.line, "mount-after-service", directory=directory, resource=service)
 
 
-def _list_mount_points(group: GroupDef, targets: Mapping[str, str]) -> list[PurePosixPath]:
-    directories = map(find_mount_point, (*group.resources, *group.disabled))
-    return [PurePosixPath(targets.get(directory, directory)) for directory in directories if directory]
+def _list_mount_points(group: GroupDef, targets: Mapping[str, Sequence[str]]) -> list[PurePosixPath]:
+    names = (find_mount_point(item) or get_pool(item) for item in (*group.resources, *group.disabled))
+    return [PurePosixPath(path) for name in names for path in targets.get(name, [name]) if path.startswith("/")]
 
 
 def may_use_storage(resource: Resource | None) -> bool:

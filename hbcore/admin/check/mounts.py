@@ -12,6 +12,7 @@ from pathlib import Path
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
     FSTAB,
+    SHARE_PORTS,
     Mount,
     find_mount_point,
     iter_boot_mounts,
@@ -22,7 +23,7 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import list_mounts, read_text
 from hbcore.model.config import ClusterConfig, Problem, is_network_share
 from hbcore.suggestions import find_closest
-from hbcore.trusted_paths import resolve_trusted_links
+from hbcore.trusted_paths import find_replaceable, resolve_trusted_links
 
 # Types that mount(8) and the agent know. They are never reported, because a missing module may still be installed.
 KNOWN_FSTYPES = frozenset(
@@ -111,14 +112,24 @@ def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemRepo
 
 
 def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> None:
-    """Refuse a link that another user controls, and mount points that conflict once their links are resolved."""
-    targets = {}
-    mounted = {mount.directory for mount in list_mounts()}  # real paths already, and an access could hang
+    """Refuse a link that another user controls, and mount points that conflict through links or ZFS pools."""
+    table = list(list_mounts())
+    mounted = {mount.directory for mount in table}  # real paths already, and an access could hang
+    shares = {mount.directory for mount in table if mount.fstype in SHARE_PORTS}
+    configured = {find_mount_point(item) for group in config.groups for item in (*group.resources, *group.disabled)}
+    targets: dict[str, list[str]] = {}
+    for mount in sorted(table, key=lambda mount: mount.directory):
+        if mount.fstype == "zfs" and mount.root == "/" and mount.directory not in configured:
+            targets.setdefault(mount.source.partition("/")[0], []).append(mount.directory)
     for group in config.groups:
-        local = (item for item in group.resources if item.filesystem and not is_network_share(item.filesystem[0]))
-        for directory in sorted(set(map(find_mount_point, local)) - mounted - {""}):
-            target = targets[directory] = os.path.realpath(directory)
-            if target != resolve_trusted_links(directory):
+        devices = {find_mount_point(item): item.filesystem[0] for item in group.resources if item.filesystem}
+        for directory in sorted(devices.keys() - mounted - {""}):
+            if is_network_share(devices[directory]):
+                target = _read_untrusted_link(Path(directory), shares)
+            else:
+                targets[directory] = [target := os.path.realpath(directory)]
+                target = target if target != resolve_trusted_links(directory) else ""
+            if target:
                 findings.refuse(group.location.line, "mount-point-link", directory=directory, target=target)
     as_written, resolved = ProblemReport("haresources"), ProblemReport("haresources")
     check_mount_points(config.groups, {}, as_written)  # the parser has reported these
@@ -127,6 +138,20 @@ def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> 
     for problem in resolved.finish():
         if problem not in reported:
             findings.refuse(problem.location.line, problem.code, **dict(problem.args))
+
+
+def _read_untrusted_link(directory: Path, shares: Collection[str]) -> str:
+    """Return where the first link in a path leads it, if another user can replace that link; otherwise "".
+
+    Neither the link nor one of the mounted `shares` is entered, because that could hang.
+    """
+    for step in (*reversed(directory.parents), directory):
+        if str(step) in shares:
+            break
+        if os.path.islink(step):
+            target = step.parent / step.readlink() / directory.relative_to(step)
+            return os.path.normpath(target) if find_replaceable(step.parent) else ""
+    return ""
 
 
 def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:

@@ -8,7 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hbcore.agents.lookup import AgentPaths, map_units
-from hbcore.config.mounts import FSTAB
+from hbcore.config.mounts import FSTAB, ZFS_AGENT
+from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.daemon.drivers.unit_gate_plan import plan_gates, plan_mount_gates
 from hbcore.daemon.monitors.units import UnitWarning, check_units
 from hbcore.engine.groups.group import Group
@@ -45,6 +46,7 @@ class UnitGateDriver:
         self._owns_gates = has_systemd() and runtime_dir.resolve() == unit_gates.PERMIT_DIR.parent
         self._definitions: Sequence[GroupDef] = ()
         self._groups: list[str] = []  # those with a resource that may have a unit
+        self._pool_groups: dict[str, list[str]] = {}  # by group: those of it and its primaries that import a ZFS pool
         self._units: Mapping[Resource, str] = {}
         self._permits: set[str] | None = None  # as last written
         self._changed = asyncio.Event()
@@ -55,6 +57,11 @@ class UnitGateDriver:
         """Have the gates installed for the active and the configured definitions of all groups."""
         self._definitions = () if self._state.is_witness else definitions
         self._groups = list({group.name for group in self._definitions if _may_have_units(group)})
+        by_name = {group.name: group for group in self._definitions}
+        self._pool_groups = {
+            name: [member.name for member in list_primary_chain(by_name, name) if _imports_pool(member)]
+            for name in self._groups
+        }
         self._install_deadline_s = asyncio.get_running_loop().time() + INSTALL_TIMEOUT_S
         self._installed.clear()
         self._changed.set()
@@ -119,12 +126,13 @@ class UnitGateDriver:
 
         A unit that is starting may pull in later ones of its group, as nfs-server does with nfs-mountd.
         Maintenance permits a mount unit only on the owner, because a package upgrade on a standby may pull it in.
+        For the same reason, a standby gets no permit if the data is in a ZFS pool, whose mounts no gate asserts.
         A standby that shuts down gives up its permits, because it could not revoke them when the maintenance ends.
         """
         maintenance = self._state.maintenance_of(group.name)
         is_owner = maintenance is not None and maintenance.owner == self._state.node_name
         is_leaving_standby = self._state.membership.leaving and not is_owner and not group.lifecycle.has_run
-        if (group.frozen or maintenance is not None) and not is_leaving_standby:
+        if (group.frozen or maintenance is not None) and not is_leaving_standby and not self._lacks_pool(group):
             resources = (*group.definition.resources, *group.definition.disabled)
             units = (unit for resource in resources for unit in (self._get_unit(resource), *resource.package_units))
             yield from (unit for unit in units if unit and (is_owner or not unit.endswith(".mount")))
@@ -136,9 +144,22 @@ class UnitGateDriver:
                     yield unit
                 follows_starting_unit |= entry.state is ResourcePhase.STARTING
 
+    def _lacks_pool(self, group: Group) -> bool:
+        """True if the group needs a ZFS pool of a group that this node neither runs nor owns in maintenance."""
+        for name in self._pool_groups.get(group.name, ()):
+            maintenance = self._state.maintenance_of(name)
+            is_owner = maintenance is not None and maintenance.owner == self._state.node_name
+            if not is_owner and not self._state.groups[name].lifecycle.has_run:
+                return True
+        return False
+
     def _get_unit(self, resource: Resource) -> str:
         """Return the resource's unit, or "". That of an init script is known only once a poll has found the script."""
         return resource.kind if resource.agent == "systemd" else self._units.get(resource, "")
+
+
+def _imports_pool(group: GroupDef) -> bool:
+    return any(resource.base_kind == ZFS_AGENT for resource in (*group.resources, *group.disabled))
 
 
 def _may_have_units(group: GroupDef) -> bool:

@@ -38,6 +38,11 @@ printf '[Mount]\nWhat=tmpfs\nType=tmpfs\nWhere=/srv/db\n' >/etc/systemd/system/s
 printf '[Unit]\nRequiresMountsFor=/srv/db/main\n' >>/etc/systemd/system/db.service
 systemctl daemon-reload
 """
+INSTALL_POOL_SCRIPT = """install -D /dev/stdin /etc/ha.d/resource.d/ZFS <<'EOF'
+#!/bin/sh
+case $2 in start) touch /run/$1 ;; stop) rm -f /run/$1 ;; *) [ -e /run/$1 ] && echo running || exit 3 ;; esac
+EOF
+"""
 FILESYSTEM = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv/db::fstype=tmpfs"
 MOUNT = "mount -t tmpfs tmpfs /srv/db"
 EMERGENCY_PERMIT = "install -D /dev/null /run/hbcore/permits/db.service"  # docs/reference/systemd.md
@@ -130,6 +135,18 @@ def test_only_the_owner_keeps_its_permit_when_hbcored_stops_in_maintenance(serve
         server.run("systemctl stop hbcored")
     assert try_start(node1)
     assert not try_start(node2)
+
+
+@pytest.mark.slow
+def test_standby_gets_no_permit_in_maintenance_if_the_data_is_in_a_pool(servers: list[Container]) -> None:
+    node1, node2 = servers
+    for server in servers:
+        server.run(INSTALL_POOL_SCRIPT)
+    add_group(servers, "ZFS::tank systemd:db")
+    node2.run("hbctl maintenance on --yes")
+    assert not try_start(node2)  # as by the upgrade of a package
+    node1.run("systemctl stop db")
+    assert try_start(node1)
 
 
 @pytest.mark.slow

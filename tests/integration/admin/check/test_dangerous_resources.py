@@ -15,6 +15,7 @@ import pytest
 from hbcore.admin.check import mounts, volumes
 from hbcore.agents import metadata, ocf
 from hbcore.config.load import load_config
+from hbcore.host.procfs import MountEntry
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.config.profiles import parse_valid
 from tests.support.paths import ROOT
@@ -109,12 +110,15 @@ def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> Non
 
 
 @pytest.mark.parametrize(("mode", "codes"), [(0o755, []), (0o777, ["mount-point-link"])])
-def test_mount_point_behind_another_users_link_is_refused(tmp_path: Path, mode: int, codes: list[str]) -> None:
+@pytest.mark.parametrize("device", ["/dev/sdz", "nas:/data"])
+def test_mount_point_behind_another_users_link_is_refused(
+    tmp_path: Path, device: str, mode: int, codes: list[str]
+) -> None:
     link = tmp_path / "app/data"
     link.parent.mkdir()
     link.parent.chmod(mode)
     link.symlink_to("/srv/x")
-    files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::/dev/sdz::{link}::ext4\n"}
+    files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::{device}::{link}\n"}
     config = load_config(write_config(tmp_path / "ha.d", files)).config
     assert config is not None
     assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab") if problem.is_refusal] == codes
@@ -156,6 +160,25 @@ def test_mount_points_that_conflict_through_a_link_are_refused(tmp_path: Path, i
     groups = f"node1 Filesystem::/dev/sdx::{tmp_path}/data\nnode1 Filesystem::/dev/sdy::{tmp_path}/link{inner}\n"
     problems = mounts.find_problems(parse_valid("", "", groups), tmp_path / "fstab")
     assert [problem.code for problem in problems if problem.is_refusal] == [code]
+
+
+@pytest.mark.parametrize(
+    ("groups", "codes"),
+    [
+        ("{pool}\nnode1 Filesystem::/dev/sdx::/srv", ["mount-point-nested"] * 2),
+        ("{pool}\nnode1 Filesystem::/dev/sdx::/srv/tank/log", ["mount-point-nested"]),
+        ("{pool}\nnode1 Filesystem::/dev/sdx::/srv/other", []),
+        ("Filesystem::/dev/sdx::/srv {pool} Filesystem::/dev/sdy::/srv/tank/log", []),
+    ],
+)
+def test_mount_points_of_an_imported_pool_are_checked_too(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, groups: str, codes: list[str]
+) -> None:
+    table = [MountEntry(f"/srv/{dataset}", "zfs", dataset, "0:40") for dataset in ("tank/db", "tank")]
+    monkeypatch.setattr(mounts, "list_mounts", table.copy)
+    config = parse_valid("", "", f"node1 {groups}\n".format(pool="ocf:heartbeat:ZFS::pool=tank"))
+    problems = mounts.find_problems(config, tmp_path / "fstab")
+    assert [problem.code for problem in problems if problem.is_refusal] == codes
 
 
 def test_boot_mounted_disks_are_reported(tmp_path: Path) -> None:
