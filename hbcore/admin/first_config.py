@@ -138,8 +138,7 @@ def render_files(options: InitOptions) -> dict[str, str]:
         if options.name:
             group_files = group_edit.edit(group_files, 0, group_edit.GroupEdit(title=options.name))
         members = [resource for line in haresources.parse(texts["haresources"])[0] for resource in line.resources]
-        by_profiles = "false" if profile_edit.are_declared_non_exclusive(members, members) else ""
-        if exclusive := options.exclusive or by_profiles:
+        if exclusive := options.exclusive or profile_edit.choose_exclusivity(members, members):
             group_files = group_edit.edit(group_files, 0, group_edit.GroupEdit(options={"exclusive": exclusive}))
         for index, resource in enumerate(members):
             group_files = profile_edit.write_settings(group_files, 0, index, resource, has_check=False)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hbcore.config.mounts import ZFS_AGENT, find_mount_point, to_device_path
+from hbcore.config.mounts import ZFS_AGENT, find_mount_point, is_writable_share, to_device_path
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource, StaleData
@@ -14,7 +14,7 @@ NO_STORAGE_CODE = "database-without-storage"
 
 
 def check_data_locations(groups: Sequence[GroupDef], report: ProblemReport) -> None:
-    """Refuse a database without storage, and a DRBD device that hbcored does not promote."""
+    """Refuse a database without storage, and a DRBD device that hbcored does not promote. Warn about late writes."""
     for group in groups:
         line = group.location.line
         resources = list_resources_with_primaries(groups, group)
@@ -24,6 +24,9 @@ def check_data_locations(groups: Sequence[GroupDef], report: ProblemReport) -> N
                     report.warning(line, "database-without-storage", resource=database.name)
                 else:
                     report.refuse(line, "database-without-storage", resource=database.name)
+        if not group.exclusive and group.exclusive_reason != "weight-tagged":  # commands write `exclusive: true`
+            for share in filter(is_writable_share, group.resources):
+                report.warning(line, "share-not-exclusive", group=group.display_name, resource=share.name)
         if group.stale_data is StaleData.ALLOW:
             continue
         for resource in filter(mounts_drbd_device, group.resources):

@@ -17,7 +17,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.inventory import ListGroupDefaults, PlannedResource
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupDefaults
-from hbcore.config.edit import group_edit, yaml_edit
+from hbcore.config.edit import group_edit, profile_edit, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.exclusivity import classify_group
 from hbcore.config.load import parse_draft
@@ -55,11 +55,15 @@ def list_hbcored_defaults(request: ListGroupDefaults, context: AdminContext) -> 
     """Return the defaults that follow from the resources and from the cluster's configuration files."""
     parsed = [parse_resource(item.spec) for item in request.resources]
     resources = [resource for resource in parsed if resource is not None]
+    added = [resource for item, resource in zip(request.resources, parsed, strict=True) if resource and item.is_new]
     is_exclusive, _, _ = classify_group(resources)
+    needs_fencing = profile_edit.choose_exclusivity(resources, added) == "true"
+    is_exclusive |= needs_fencing
+    declared = request.options.get("exclusive") or ("true" if needs_fencing else "")
     options = {}
     if is_exclusive or len(resources) == len(parsed):  # otherwise a missing resource could change them
-        options = {"exclusive": str(is_exclusive).lower(), **_resolve_options(request, resources, context)}
-    if declared := request.options.get("exclusive"):
+        options = {"exclusive": str(is_exclusive).lower(), **_resolve_options(request, declared, resources, context)}
+    if declared:
         is_exclusive = declared == "true"
     members = [
         _resolve_policy(resource, context, is_exclusive=is_exclusive, is_new=item.is_new) if resource else {}
@@ -68,7 +72,9 @@ def list_hbcored_defaults(request: ListGroupDefaults, context: AdminContext) -> 
     return GroupDefaults(options=options, members=members)
 
 
-def _resolve_options(request: ListGroupDefaults, resources: list[Resource], context: AdminContext) -> dict[str, str]:
+def _resolve_options(
+    request: ListGroupDefaults, declared: str, resources: list[Resource], context: AdminContext
+) -> dict[str, str]:
     """Return the failback and the guard mode that a configuration with only this group would give it."""
     current = context.read_files()
     words = [item.address.spec if item.address else haresources.format_resource(item) for item in resources]
@@ -77,7 +83,7 @@ def _resolve_options(request: ListGroupDefaults, resources: list[Resource], cont
     if not lines:
         return {}
     files = GroupFiles(f"{line}\n", yaml_edit.remove_key(decode_file(current, "hbcore.yaml"), ("groups",)))
-    if (declared := request.options.get("exclusive")) in ("true", "false"):
+    if declared in ("true", "false"):
         files = group_edit.edit(files, 0, GroupEdit(options={"exclusive": declared}))
     if request.is_new:
         files = group_edit.apply_default_failback(files, 0)

@@ -526,12 +526,13 @@ class GroupFileEditor:
         """Make a group exclusive if neither the user nor a profile says that its new resources may run twice."""
         line = self.list_groups()[group]
         declared = self._get_declared_exclusivity(line)
-        if declared != "true" and profile_edit.are_declared_non_exclusive(line.resources, added):
-            self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": "false"}))
-        elif assumed := find_assumed_exclusivity(group, line.resources, added, declared):
-            self._assumed = assumed
-            if declared:
-                self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": ""}))
+        if declared == "true":
+            return
+        chosen = profile_edit.choose_exclusivity(line.resources, added)
+        assumed = None if chosen == "false" else find_assumed_exclusivity(group, line.resources, added, declared)
+        self._assumed = assumed or self._assumed
+        if chosen or (assumed and declared):
+            self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": chosen}))
 
     def _write_profiles(self, group: int, added: Sequence[Resource], given: GroupSettings) -> None:
         """Write the settings of new resources' profiles. A given check inherits nothing, least of all the user."""

@@ -21,6 +21,7 @@ from hbcore.config.edit import group_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.exclusivity import is_known_non_exclusive
 from hbcore.config.load import parse_valid
+from hbcore.config.mounts import is_writable_share
 from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import Resource
@@ -33,14 +34,18 @@ class AssumedExclusivity(Struct, frozen=True):
         group: Its index in haresources.
         resources: The names of the new resources that are the reason.
         has_storage: The group has storage, so no question is asked.
+        is_for_share: The resources are writable shares, in a group whose services may run twice.
     """
 
     group: int
     resources: str
     has_storage: bool
+    is_for_share: bool = False
 
     def build_warning(self, name: str) -> ConfigFinding:
         """Return the warning for a preview. `name` is the group's display name after the change."""
+        if self.is_for_share:
+            return make_finding("warning", "overlap-share", group=name, resources=self.resources)
         code = "overlap-storage" if self.has_storage else "overlap-assumed"
         return make_finding("warning", code, group=name, resources=self.resources)
 
@@ -74,7 +79,7 @@ def find_assumed_exclusivity(
     """Return what a change that does not set `exclusive` must assume about a group, or None if nothing.
 
     `exclusive: false` vouches only for the resources that the group had. If the result is not None, the caller removes
-    that setting.
+    or replaces that setting.
 
     Args:
         group: The group's index in haresources.
@@ -83,8 +88,11 @@ def find_assumed_exclusivity(
         declared: Its `exclusive` before the change: "true", "false" or "".
     """
     unlisted = [resource for resource in resources if not is_known_non_exclusive(resource)]
-    if declared == "true" or not unlisted:
+    if declared == "true":
         return None
+    if not unlisted:
+        shares = ", ".join(resource.name for resource in added if is_writable_share(resource))
+        return AssumedExclusivity(group, shares, has_storage=True, is_for_share=True) if shares else None
     has_storage = any(resource.is_storage for resource in resources)
     if not declared and (has_storage or any(resource not in added for resource in unlisted)):
         return None  # it is exclusive whatever the new services are

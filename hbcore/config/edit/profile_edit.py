@@ -7,13 +7,21 @@ from collections.abc import Sequence
 from hbcore.config.edit import group_edit, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.exclusivity import is_known_non_exclusive
+from hbcore.config.mounts import is_writable_share
 from hbcore.model.config import Resource
 
 
-def are_declared_non_exclusive(resources: Sequence[Resource], added: Sequence[Resource]) -> bool:
-    """True if a group needs `exclusive: false` for the profiles of its `added` resources, and nothing forbids that."""
+def choose_exclusivity(resources: Sequence[Resource], added: Sequence[Resource]) -> str:
+    """Return the `exclusive` that a group needs for its `added` resources, or "" if its default is right.
+
+    A node that has lost a share still caches writes, which can arrive after those of the next owner. Only fencing
+    prevents that, so a writable share needs "true", and outweighs the profiles that allow two copies.
+    """
     unlisted = [resource for resource in resources if not is_known_non_exclusive(resource)]
-    return bool(unlisted) and all(item in added and item.profile and not item.profile.is_exclusive for item in unlisted)
+    if not unlisted:
+        return "true" if any(map(is_writable_share, added)) else ""
+    may_overlap = all(item in added and item.profile and not item.profile.is_exclusive for item in unlisted)
+    return "false" if may_overlap and not any(map(is_writable_share, resources)) else ""
 
 
 def write_settings(files: GroupFiles, group: int, index: int, resource: Resource, *, has_check: bool) -> GroupFiles:

@@ -680,6 +680,8 @@ HOST_CHECKS = {
     "that line",
     "database-without-storage": "{resource} has no storage, so a move would leave its data behind: put a Filesystem "
     "before it. If it replicates its data or needs none, set `local_data: accept` (`--local-data accept`)",
+    "share-not-exclusive": "{group} is not exclusive, so a node that loses the share of {resource} could write to it "
+    "after a failover: mount it with `ro`, or set `exclusive: true`. If that does no harm, set `exclusive: false`",
     "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "
     "group's disk there. If that is intended, set `local_data: accept` (`--local-data accept`)",
     "database-location-unknown": "{program} did not say where {resource} keeps its data: make sure that this is on the "

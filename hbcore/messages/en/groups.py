@@ -187,6 +187,8 @@ MESSAGES: dict[str, str] = {
     "tui-overlap-title": "Two copies at once?",
     "overlap-assumed": "two copies of {resources} are assumed to be unsafe, so {group} is exclusive and needs fencing "
     "to fail over by itself. Choose with `--exclusive true|false`, now or in `hbctl group edit {group}`",
+    "overlap-share": "{group} is exclusive and needs fencing to fail over by itself, because a node that loses the "
+    "share of {resources} could write to it late. To avoid that, mount it with `ro`, or use `--exclusive false`",
     "overlap-storage": "{group} becomes exclusive, because its `exclusive: false` was set without {resources}",
     "review-fenced": "{group} is exclusive and fenced",
     "review-unfenced": "{group} is exclusive, but not fenced: there is no fence device for {nodes}",

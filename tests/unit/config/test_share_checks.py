@@ -20,7 +20,9 @@ from tests.support.config.profiles import parse_valid
     ],
 )
 def test_server_of_a_share_is_checked_if_its_port_is_known(mount: str, targets: list[str]) -> None:
-    (group,) = parse_valid("", "", f"node1 10.0.0.1 Filesystem::{mount}\n").groups
+    (group,) = parse_valid(
+        "", "groups: {10.0.0.1: {exclusive: true}}\n", f"node1 10.0.0.1 Filesystem::{mount}\n"
+    ).groups
     assert [check.target for check in group.checks] == targets
     assert all(check.timeout_ns > 5 * SECOND for check in group.checks), "a dead name server takes that long"
     assert all(check.fall == 1 for check in group.checks), "a reloaded node must not fail before its peers"
@@ -31,5 +33,5 @@ def test_server_of_a_share_is_checked_if_its_port_is_known(mount: str, targets: 
 )
 def test_own_check_of_the_server_or_all_fail_stop_takes_precedence(target: str, all_fail: str, count: int) -> None:
     yaml = f"checks: {{own: {{tcp: '{target}'}}}}\ngroups: {{10.0.0.1: {{checks: [own], all_fail: {all_fail}}}}}\n"
-    (group,) = parse_valid("", yaml, "node1 10.0.0.1 Filesystem::nas:/a::/a::nfs\n").groups
+    (group,) = parse_valid("", yaml, "node1 10.0.0.1 Filesystem::nas:/a::/a::nfs::ro\n").groups
     assert len(group.checks) == count

@@ -101,6 +101,22 @@ def test_yes_does_not_cover_later_storage(place: Path, storage: str) -> None:
     assert preview.overlap is None and list_warnings(preview) == ["overlap-storage"] and is_exclusive(place)
 
 
+@pytest.mark.parametrize(
+    ("share", "exclusive", "expected"), [(SHARE, "", True), (f"{SHARE}::ro", "", False), (SHARE, "false", False)]
+)
+def test_writable_share_makes_a_new_group_exclusive(place: Path, share: str, exclusive: str, expected: bool) -> None:
+    preview = apply(place, add_group(f"{share} httpd", exclusive))
+    assert is_exclusive(place) is expected and list_warnings(preview) == ["overlap-share"] * expected
+    assert not list_warnings(apply(place, add_group(f"{share} httpd", exclusive))) and is_exclusive(place) is expected
+
+
+@pytest.mark.parametrize("exclusive", ["", "false"])
+def test_later_writable_share_makes_a_group_exclusive(place: Path, exclusive: str) -> None:
+    apply(place, add_group("httpd", exclusive))
+    preview = apply(place, AddResource(group=IP, resource=SHARE, after=IP))
+    assert preview.overlap is None and list_warnings(preview) == ["overlap-share"] and is_exclusive(place)
+
+
 def test_yes_survives_changes_that_add_nothing_unknown(place: Path) -> None:
     apply(place, add_group("caddy", "false"))
     for change in (

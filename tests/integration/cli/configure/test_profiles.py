@@ -76,7 +76,10 @@ def test_new_version_gets_its_own_check(place: Path) -> None:
     assert check is not None and "17/shop" in check.target
 
 
-@pytest.mark.parametrize(("resources", "is_exclusive"), [("systemd:caddy", False), ("systemd:caddy promote", True)])
+@pytest.mark.parametrize(
+    ("resources", "is_exclusive"),
+    [("systemd:caddy", False), ("systemd:caddy promote", True), ("Filesystem::nas:/a::/a::nfs systemd:caddy", True)],
+)
 def test_profile_says_that_a_service_may_run_twice(place: Path, resources: str, is_exclusive: bool) -> None:
     hbctl(place, f"group add {IP} {resources}")
     assert read_group(place).exclusive is is_exclusive
@@ -107,6 +110,14 @@ def test_heartbeats_files_with_a_replicated_database_stay_valid_and_editable(pla
     problems = [problem for problem in load_config(place).problems if problem.code == "database-without-storage"]
     assert [(problem.severity, problem.is_refusal) for problem in problems] == [("warning", False)]
     hbctl(place, f"group edit {IP} --name galera --prefer node2")
+
+
+def test_heartbeats_files_with_a_writable_share_keep_their_meaning_and_get_a_warning(place: Path) -> None:
+    (place / "haresources").write_text(f"node1 {IP} Filesystem::nas:/a::/a::nfs\n")
+    for option, count in (("--name web", 1), ("--exclusive false", 0)):
+        hbctl(place, f"group edit {IP} {option}")
+        assert [problem.code for problem in load_config(place).problems].count("share-not-exclusive") == count
+        assert not read_group(place).exclusive
 
 
 @pytest.mark.parametrize(("mount_point", "is_refused"), [("/srv", False), ("/srv/my", True), ("/var/lib/mysql", True)])
