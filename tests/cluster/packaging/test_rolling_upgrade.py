@@ -5,7 +5,6 @@ Judged by the client and by a capture on the switch.
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import time
 from collections.abc import Iterable, Iterator
@@ -19,6 +18,7 @@ import pytest
 from hbcore import __version__
 from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.host.storage.secret_files import write_secret
+from tests.support.cluster.baseline import BASELINE_VERSION, extract_baseline
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.node_ssh import set_up_ssh
@@ -41,8 +41,6 @@ from tests.support.lvs.servers import write_certificate
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.needs("nft"), pytest.mark.slow]
-BASELINE_FILE = ROOT / "tests/data/upgrade-baseline"
-BASELINE_VERSION = "baseline"  # shows which tree a node runs, even if both have the same version
 THREE = ("node1", "node2", "node3")
 HA_CF = f"logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {' '.join(THREE)}\nping 192.168.100.254\n"
 ALARMING = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming"}
@@ -73,27 +71,6 @@ class Releases:
         """The command that each node runs at boot."""
         run = f"PYTHONPATH={self._folder}/$(hostname) exec {sys.executable} -P -m hbcore.cli.hbcored"
         return "sh", "-c", run
-
-
-def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
-    return subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, check=False)
-
-
-def extract_baseline(folder: Path) -> None:
-    """Write the baseline's hbcore into `folder`, with BASELINE_VERSION as its version."""
-    if not (ROOT / ".git").exists():
-        pytest.skip("this copy of the source is not a git repository")
-    commit = BASELINE_FILE.read_text().strip()
-    archive = git("archive", commit, "hbcore")
-    if archive.returncode:
-        pytest.fail(
-            f"cannot read the commit in {BASELINE_FILE}: {archive.stderr.decode().strip()}\n"
-            "In a shallow clone, run: git fetch --unshallow"
-        )
-    folder.mkdir()
-    subprocess.run(["tar", "x", "-C", folder], input=archive.stdout, check=True)
-    with (folder / "hbcore/__init__.py").open("a") as file:
-        file.write(f'__version__ = "{BASELINE_VERSION}"\n')
 
 
 @contextmanager
