@@ -103,6 +103,7 @@ class Guard:
         self._packets: PacketRenewer | None = None
         self._packets_refused = False  # the kernel has rejected the rules for packets
         self._has_packet_rules = False  # they are known to be intact at `_shared_generation`
+        self._packet_lease_count = 0  # of the latest `begin_packet_renewal`
         self._socket: NftSocket | None = None
         try:
             self._socket = NftSocket()
@@ -292,6 +293,7 @@ class Guard:
     def begin_packet_renewal(self, leases: Collection[LeasedAddresses]) -> RenewalResult:
         """Like `begin_renewal`, with a packet. It is FAILED unless exactly these leases share one timeout."""
         addresses, packets = tuple(leases), self._packets
+        self._packet_lease_count = len(addresses)
         if packets is None or not self._has_packet_rules or self._shared is None:
             return RenewalResult.FAILED
         with contextlib.suppress(OSError):
@@ -305,11 +307,12 @@ class Guard:
         return RenewalResult.FAILED
 
     def commit_packet_renewal(self, updates: Collection[GateUpdate]) -> RenewalResult:
-        """Finish `begin_packet_renewal`, given an update for each of its leases. The result is DONE or FAILED.
+        """Finish `begin_packet_renewal`. The result is DONE or FAILED.
 
+        A packet extends all leases of that call or none, so it is FAILED if one has ended since and thus has no update.
         The addresses are blocked up to a tenth of a heartbeat interval before the end of their lease.
         """
-        if self._packets is None:
+        if self._packets is None or len(updates) != self._packet_lease_count:
             return RenewalResult.FAILED
         ms = self._packets.select_timeout(guard_update.find_common_timeout_ms(updates))
         # nft lists an element with its first timeout, and Linux 6.12 refuses to load one that expires later than that.

@@ -175,6 +175,21 @@ def test_delayed_packet_does_not_extend_an_address_that_has_a_shorter_lease() ->
 
 
 @in_namespace
+def test_lease_that_ends_during_a_renewal_is_not_extended_with_the_others() -> None:
+    pulse, kernel = start_pulse(), Guard()
+    pulse.set_placements([AddressBinding(group, 1, a, 24, gated=True) for group, a in (("web", V4), ("mail", OTHER4))])
+    for open_gate, remaining_s in ((True, 60), (False, 60), (False, 20)):
+        until_ns = clock.now_ns() + remaining_s * SECOND
+        renewals = [LeaseRenewal(group, until_ns, open_gate) for group in ("web", "mail")]
+        assert pulse.renew(renewals, TIMING) == dict.fromkeys(renewals, DONE)
+    valid = LeaseRenewal("web", clock.now_ns() + 50 * SECOND, False)
+    ended = LeaseRenewal("mail", clock.now_ns(), False)
+    timing = replace(TIMING, token_ns=5 * SECOND)  # a token that outlasts `alive` would end the shared lease at once
+    assert pulse.renew([valid, ended], timing) == {valid: DONE, ended: RenewalResult.EXPIRED}
+    assert read_remaining_s(kernel, OTHER4) <= 20 < read_remaining_s(kernel, V4)
+
+
+@in_namespace
 def test_packet_without_the_mark_changes_nothing() -> None:
     guard = share_lease(Guard(), V4)
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as sock:
