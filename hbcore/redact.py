@@ -38,8 +38,17 @@ _QUOTED = r""""(?:\\.|[^"\\])*"?|'(?:''|[^'])*'?"""
 _CONFIG_KEY = re.compile(r"""(?<![\w-])([\w-]+)(?:[ \t]{0,9}(=)[ \t]{0,9}|["']?:[ \t]{1,9})""")
 _CONFIG_WORD = re.compile(rf"{_QUOTED}|(?:(?!::[A-Za-z_][\w-]*=)\S)*")  # after "=" in haresources or ldirectord.cf
 _YAML_VALUE = re.compile(rf"{_QUOTED}|(?![{{\[])(?:(?!,\s*[\w-]+:\s|\}}+\s*$).)*")
-_MYSQL_CLIENT = re.compile(r"\b(?:mysql|mariadb)|\s-u|\s--user\b")
-_MYSQL_PASSWORD = re.compile(r"\s-p(?!\d+\b)(\S{6,})")  # not a port, nor a run of flags as in `ss -plnt`
+# What shows that a command takes a password, and then the password. A path or another option is none.
+_COMMAND_PASSWORDS = [
+    (re.compile(sign), re.compile(password))
+    for sign, password in (
+        ("", r"\s--(?:password|passwd|token|secret|api-key) (?![-/])(\S+)"),
+        ("", r"(?i)\bauthorization: ?(?:basic|bearer) (\S+)"),
+        (r"\b(?:mysql|mariadb)|\s-u|\s--user\b", r"\s-p(?!\d+\b)(\S{6,})"),  # not a port, nor flags as in `ss -plnt`
+        (r"\bcurl\b", r"\s(?:-[a-zA-Z]{0,9}u|--user) [^\s:]*:(\S+)"),
+        (r"\bredis-cli\b", r"\s(?:-a|--pass) (\S+)"),
+    )
+]
 _SHARED_SECRET_PATH = re.compile(r"secrets/[\w.-]+\s*")  # the value under `secrets` names a file
 _PLAIN_ARGUMENT = re.compile(r"[a-z_-]+|[\d.:]+")
 _URL_PATH = re.compile(r"""(\bhttp: ['"]?)?(?<![\w+.-])[\w+.-]{1,32}://[^/\s]*/([^\s'"]*[^\s'",\]}])""")
@@ -162,13 +171,15 @@ def find_secrets(arguments: Iterable[str]) -> list[str]:
 
 
 def has_command_secret(argv: Sequence[str]) -> bool:
-    """True if a command has a password that `find_secrets` recognizes, or `-pPASSWORD` as MySQL's clients take it.
+    """True if a command has a password that `find_secrets` recognizes, or one in the usual form of a common client.
 
     A value that a shell will substitute does not count.
     """
     values = find_secrets(argv)
-    if client := _MYSQL_CLIENT.search(command := " ".join(argv)):
-        values += _MYSQL_PASSWORD.findall(command, client.end())
+    command = " ".join(argv)
+    for sign, password in _COMMAND_PASSWORDS:
+        if match := sign.search(command):
+            values += password.findall(command, match.end())
     return any(not value.lstrip("\"'").startswith(("$", "`")) for value in values)
 
 
