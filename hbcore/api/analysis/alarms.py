@@ -348,6 +348,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-suspended":              AlarmKind("suspended", "warning", "", None),
     "health-resource-disabled":     AlarmKind("disabled", "warning", "", None, is_migratable=True),
     "alarm-start-slow":             AlarmKind("slow-start", "warning", "group", SOON),
+    "alarm-network-awaited":        AlarmKind("group-down", "critical", "group", SOON, "outage"),
     "alarm-group-overdue":          AlarmKind("group-down", "critical", "group", SOON, "outage"),
     # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
     GROUP_DOWN:                     AlarmKind("group-down", "critical", "", 20.0, "outage", is_outage=True),

@@ -323,6 +323,9 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     _add_slow_start_alarm(state, group, now_ns, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm("alarm-carrier", name, group.network_lost_ns, group=display_name, node=state.node_name, device=devices)
+    # Such a start never ends by itself, and the network problem alone is only a warning.
+    if group.phase is GroupPhase.STARTING and eligibility.awaits_network(group):
+        alarm("alarm-network-awaited", name, group.network_lost_ns, group=display_name, node=state.node_name)
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns and state.config.presumes_stop(group.definition):
         alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")

@@ -319,6 +319,7 @@ MESSAGES: dict[str, str] = {
     "{detail}",
     "alarm-stray-copy": "{group}: a stray copy of {resources} was found on {node}",
     "alarm-start-slow": "{resource} has been starting on {node} for over a minute, and may take up to {seconds} s",
+    "alarm-network-awaited": "{group} is down, and waits for the network of {node}",
     "alarm-group-overdue": "{group} has not been running on any node for longer than its operations may take",
     "target-unhealthy": "{group} would move to {node}, where its health checks do not pass",
     "plan-moves-to-healthy-node": "a health check fails on its current node",

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import time
 
+import msgspec
 import pytest
 
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.membership import NODES, wait_members, write_config
 from tests.support.cluster.queries import GROUP, event_codes, last_event_id, until, write_file
@@ -61,4 +64,34 @@ def test_exclusive_group_rides_out_the_loss_of_its_nodes_address() -> None:
             ip(c, "node1", "link set eth0 up")
             ip(c, "node1", "addr replace 192.168.100.1/24 dev eth0")
             c.wait_served(by="node1", steady=1)
+        assert "group-stopped" not in event_codes(c, "node1", after)
+
+
+@pytest.mark.system
+@pytest.mark.needs("ip")
+def test_exclusive_group_that_waits_for_its_subnet_is_critical_on_every_node() -> None:
+    """The heartbeats use another interface, and no node can take the group, so nothing else ends the wait."""
+    nodes = NODES[:2]
+    with Cluster(nodes=nodes) as c:
+        write_config(c, nodes)
+        for node in nodes:
+            write_file(c.directory(node, "config") / "haresources", f"node1 {GROUP}/24 10.0.0.100/24 httpd\n")
+            write_file(
+                c.directory(node, "config") / "hbcore.yaml", f"schema: 1\ngroups: {{{GROUP}: {{exclusive: true}}}}\n"
+            )
+        c.start()
+        ip(c, "node1", "link add eth1 up type veth peer name port")
+        ip(c, "node1", "link set port up")
+        ip(c, "node1", "addr add 10.0.0.1/24 dev eth1")
+        wait_members(c, *nodes)
+        c.wait_served(by="node1")
+        after = last_event_id(c, "node1")
+
+        def read_health() -> set[str]:
+            return {evaluate_health(msgspec.convert(c.status(node), ClusterStatus)).state for node in nodes}
+
+        ip(c, "node1", "addr flush dev eth1")
+        until(lambda: read_health() == {"critical"})
+        ip(c, "node1", "addr add 10.0.0.1/24 dev eth1")
+        until(lambda: read_health() == {"warning"})  # node2 still lacks the subnet
         assert "group-stopped" not in event_codes(c, "node1", after)
