@@ -1,7 +1,8 @@
 """Schedule the announcements of virtual IPs on one interface.
 
 An address is announced immediately, after 50 ms, 200 ms, 1 s, 2 s and 5 s, and then once a minute. With more than a
-hundred addresses, the interval grows to keep the average at no more than a hundred per minute.
+hundred addresses, the interval grows to keep the average at no more than a hundred per minute. The schedule begins
+again when another host has stopped using the address, because the neighbors may still send to that host.
 
 An address is announced only while this host has it and the nftables guard lets its traffic through (its gate is open).
 This is checked again whenever the last result may be stale, because frames from a packet socket bypass the guard, and a
@@ -21,6 +22,8 @@ from hbcore.model.config import MS
 
 REPEAT_DELAYS_NS = (50 * MS, 200 * MS, 1000 * MS, 2000 * MS, 5000 * MS)
 STEADY_INTERVAL_NS = 60_000 * MS  # switches forget a MAC address after 300 s
+# Longer than the interval of the owner's probes, which a host answers for as long as it has the address.
+CONFLICT_QUIET_S = 3.0
 VERIFICATION_TTL_NS = 50 * MS  # how long a presence check is valid while frames wait for the rate limit
 COALESCE_NS = 5 * MS
 MAX_BURST_FRAMES = 100  # switches drop longer bursts
@@ -103,6 +106,7 @@ class InterfaceAnnouncer:
         self._is_silenced = is_silenced
         self._schedules: dict[str, AnnouncementSchedule] = {}
         self._task: asyncio.Task[None] | None = None
+        self._conflict_timers: dict[str, asyncio.TimerHandle] = {}
 
     def add(self, ips: Iterable[str], verified_until_ns: int) -> None:
         """Start announcing addresses. Until `verified_until_ns`, the first announcement needs no checks."""
@@ -113,18 +117,37 @@ class InterfaceAnnouncer:
             for ip in ips
         }
         self._send_due()
-        self.close()
+        self._cancel_task()
         self._task = asyncio.get_running_loop().create_task(self._run(), name=f"announce on {self._device}")
+
+    def record_conflict(self, ip: str) -> None:
+        """Note that another host has just used an address. If this one announces it, do so again once that has ended.
+
+        An immediate reply would make two owners take the clients from each other for as long as both have the address.
+        """
+        self._cancel_conflict_timer(ip)
+        if ip in self._schedules:
+            self._conflict_timers[ip] = asyncio.get_running_loop().call_later(CONFLICT_QUIET_S, self.add, [ip], 0)
 
     def remove(self, ips: Iterable[str]) -> bool:
         """Stop announcing these addresses. Return True if others remain."""
         for ip in ips:
             self._schedules.pop(ip, None)
+            self._cancel_conflict_timer(ip)
         if not self._schedules:
             self.close()
         return bool(self._schedules)
 
     def close(self) -> None:
+        self._cancel_task()
+        for ip in list(self._conflict_timers):
+            self._cancel_conflict_timer(ip)
+
+    def _cancel_conflict_timer(self, ip: str) -> None:
+        if (timer := self._conflict_timers.pop(ip, None)) is not None:
+            timer.cancel()
+
+    def _cancel_task(self) -> None:
         if self._task is not None:
             self._task.cancel()
             self._task = None

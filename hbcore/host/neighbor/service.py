@@ -268,4 +268,7 @@ class NeighborService:
         observations = self._observations
         self._observations = []
         self._flush_timer = None
+        for observation in observations:
+            if observation.kind == "announce" and (announcer := self._announcers.get(observation.device)):
+                announcer.record_conflict(observation.ip)
         self._on_observed(observations)

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
+from hbcore.host.neighbor import announcer
 from hbcore.host.neighbor.announcer import VERIFICATION_TTL_NS
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
@@ -63,6 +64,7 @@ from tests.support.net.vip_testbed import (
     ip,
     ip_batch,
     local_host,
+    peer_lladdr,
     run_case,
     set_sysctl,
 )
@@ -738,6 +740,19 @@ async def foreign_arp_traffic_for_watched_addresses_is_reported() -> None:
         assert {s.ip for s in host.observed} <= {OTHER_VIP}, (
             "only the peer's repeated request for OTHER_VIP may be reported"
         )
+
+
+@case
+async def address_is_announced_again_after_another_host_has_used_it() -> None:
+    """A neighbor that has learned the other host's MAC address would otherwise keep it until the periodic one."""
+    announcer.REPEAT_DELAYS_NS, announcer.STEADY_INTERVAL_NS = (), 1 << 62  # type: ignore[assignment]
+    async with local_host() as host:
+        host.add_base_address()
+        host.arp.watch({"eth0": [VIP]})
+        await host.run_operation(Address(VIP))
+        host.peer.ip("neigh", "replace", VIP, "lladdr", FOREIGN_MAC, "dev", "p0", "nud", "reachable")
+        await assert_reports_rate_limited(host, VIP)
+        await async_until(lambda: peer_lladdr(host, VIP) not in (FOREIGN_MAC, None, ""))
 
 
 @case
