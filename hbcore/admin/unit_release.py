@@ -29,7 +29,7 @@ def describe_release(config_dir: Path) -> list[Message]:
     return steps
 
 
-def remove_unit_gates() -> list[Message]:
+def remove_unit_gates(*, is_migration: bool = False) -> list[Message]:
     """Disable the units that have a gate, and remove the gates. hbcored must be stopped. This can be repeated.
 
     Returns:
@@ -40,7 +40,7 @@ def remove_unit_gates() -> list[Message]:
     """
     node = get_local_node_name()
     try:
-        kept = unit_gates.release_unit_gates()
+        kept = unit_gates.release_unit_gates(frees_mount_units=is_migration)
         if has_systemd():
             reload_systemd()
     except OSError as error:

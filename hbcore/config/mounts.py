@@ -15,6 +15,7 @@ from msgspec import Struct
 from hbcore.model.config import GroupDef, Resource, is_network_share
 
 FSTAB = Path("/etc/fstab")
+DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 SHARE_PORTS = {"nfs": 2049, "nfs4": 2049, "cifs": 445, "smb3": 445}  # by file system type
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")

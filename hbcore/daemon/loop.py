@@ -59,6 +59,7 @@ from hbcore.daemon.monitors.ping_targets import PingTargetMemory
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
+from hbcore.daemon.monitors.stale_reservations import list_unfenced_disks, watch_reservations
 from hbcore.daemon.monitors.tunnel import TunnelMonitor
 from hbcore.daemon.monitors.unlisted_disks import watch_unlisted_disks
 from hbcore.daemon.monitors.writable_mounts import WritableMountMonitor
@@ -411,6 +412,7 @@ class DaemonLoop:
         self._update_key_holders()
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
         self._tasks.restart("disks", self._watch_disks())
+        self._tasks.restart("reservations", self._watch_reservations())
         self._tasks.restart("unlisted-disks", self._watch_unlisted_disks())
         self._tasks.restart("softdog", self._provide_watchdog())
 
@@ -648,6 +650,11 @@ class DaemonLoop:
         async for missing in watch_disks(list(iter_required_disks(self._engine.state.config.groups, self._hello.node))):
             self._inputs.missing_disks = missing
         self._inputs.missing_disks = ()
+
+    async def _watch_reservations(self) -> None:
+        async for disks in watch_reservations(list_unfenced_disks(self._engine.state.config, self._hello.node)):
+            self._inputs.reserved_disks = disks
+        self._inputs.reserved_disks = ()
 
     async def _watch_unlisted_disks(self) -> None:
         async for unlisted in watch_unlisted_disks(self._engine.state.config):

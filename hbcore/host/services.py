@@ -14,7 +14,7 @@ import re
 import shlex
 import subprocess
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from pathlib import Path
 
 from msgspec import Struct
@@ -31,7 +31,10 @@ _STOP_SETTINGS = ("Type", "ExecStop", "ExecStopPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
 _DEPENDENCIES = (*_REQUIREMENTS, "Wants", "WantedBy", "ConsistsOf", "Triggers", "After", "Requisite", "PartOf")
-_PROPERTIES = (*_STATES, *_START_COMMANDS, *_DEPENDENCIES, *_STOP_SETTINGS, "RemainAfterExit", "DropInPaths")
+_DEPENDENTS = ("RequiredBy", "BoundBy", "RequisiteOf", "TriggeredBy")
+_PROPERTIES = (
+    *_STATES, *_START_COMMANDS, *_DEPENDENCIES, *_DEPENDENTS, *_STOP_SETTINGS, "RemainAfterExit", "DropInPaths",
+)  # fmt: skip
 _POSTGRESQL_INSTANCE = re.compile(r"postgresql@(?P<version>\d[\d.]*)-(?P<cluster>[\w.-]+)\.service")
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
@@ -55,6 +58,9 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         pulls_in: The services that a request to start it starts too.
         requires: The units in its Requires=, Requisite= and BindsTo=.
         part_of: The units in its PartOf=.
+        started_by: The loaded units that pull it in or trigger it.
+        is_triggered: A loaded timer, path or socket starts it.
+        dependents: The loaded services that require it or are part of it.
         drop_ins: The paths of its loaded drop-ins, in the order in which they apply.
     """
 
@@ -72,6 +78,9 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     pulls_in: tuple[str, ...]
     requires: tuple[str, ...]
     part_of: tuple[str, ...]
+    started_by: tuple[str, ...]
+    is_triggered: bool
+    dependents: tuple[str, ...]
     drop_ins: tuple[str, ...]
 
     @property
@@ -116,6 +125,43 @@ def list_unbound_helpers(unit: SystemdUnit, pulled_in: Mapping[str, SystemdUnit]
     bound = {unit.name} | {helper.name for helper in helpers if unit.name in helper.requires}
     parts = (helper for helper in helpers if bound.intersection(helper.part_of))
     return [helper.name for helper in parts if not (bound | managed).intersection(helper.requires, helper.after)]
+
+
+def list_unordered_jobs(unit: SystemdUnit, others: Mapping[str, SystemdUnit], managed: set[str]) -> list[str]:
+    """Return the services that depend on the unit and start by themselves, but do not wait for it.
+
+    They run on a standby too, and nothing waits for them when the group stops. `others` has the unit's `dependents`.
+    """
+    jobs = (others[name] for name in unit.dependents if name in others and name not in {*unit.after, *managed})
+    tied = {unit.name, *managed}
+    return [
+        job.name
+        for job in jobs
+        if (job.is_enabled or job.is_triggered) and not tied.intersection(job.requires, job.after)
+    ]
+
+
+def find_starter(name: str, disabled: Set[str], managed: Set[str] = frozenset()) -> str:
+    """Return a unit that would still start this one, directly or not, after `disable_unit`; "" if there is none.
+
+    Args:
+        name: The unit.
+        disabled: The units that `disable_unit` is called for.
+        managed: The units that start although they are not enabled.
+    """
+    seen = {name}
+    level = query_units([name])
+    disabled = {*disabled, *(unit.name for unit in level.values())}  # `name` may be an alias
+    while level:
+        names = set()
+        for unit in level.values():
+            if unit.name not in disabled and (unit.is_enabled or unit.name in managed):
+                return unit.name
+            is_manual = unit.name in disabled and _POSTGRESQL_INSTANCE.fullmatch(unit.name)  # see `_set_manual_start`
+            names |= set(unit.started_by) - ({"postgresql.service"} if is_manual else set())
+        level = query_units(sorted(names - seen))
+        seen |= names
+    return ""
 
 
 def hides_failure(unit: SystemdUnit, resource: Resource) -> bool:
@@ -226,6 +272,9 @@ def parse_unit(text: str) -> SystemdUnit | None:
         pulls_in=pulls_in,
         requires=list_names("Requisite", *_REQUIREMENTS),
         part_of=list_names("PartOf"),
+        started_by=list_names("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy"),
+        is_triggered=bool(properties["TriggeredBy"]),
+        dependents=tuple(_select_services(list_names("RequiredBy", "BoundBy", "RequisiteOf", "ConsistsOf"))),
         drop_ins=tuple(shlex.split("".join(properties["DropInPaths"]))),
     )
 

@@ -85,11 +85,14 @@ def install_unit_gates(gates: Mapping[str, UnitGate]) -> None:
         raise errors[0]
 
 
-def release_unit_gates() -> dict[str, Path]:
+def release_unit_gates(*, frees_mount_units: bool) -> dict[str, Path]:
     """Remove all gates and permits, because hbcored no longer manages this host. The caller reloads systemd.
 
     The assertions of mount points move to a drop-in of their own. The units are disabled, but another unit could still
-    pull one in without its disk.
+    pull one in without its disk. It could pull in a mount unit too, which is therefore skipped from now on.
+
+    Args:
+        frees_mount_units: Another cluster manager will start the mount units that are resources.
 
     Returns:
         That drop-in, for each unit that has received one.
@@ -99,6 +102,8 @@ def release_unit_gates() -> dict[str, Path]:
     undefined = _find_undefined_mounts(gates)
     for unit, text in gates.items():
         assertions = [line for line in text.splitlines() if line.startswith((_MOUNT_ASSERTION, _MOUNT_CONDITION))]
+        if unit.endswith(".mount") and str(PERMIT_DIR) in text and not frees_mount_units:
+            assertions = [f"{_MOUNT_CONDITION}%f"]  # its own directory: systemd.unit(5), "Specifiers"
         if assertions and unit not in undefined:
             kept[unit] = _build_path(unit, MOUNTS_NAME)
             _write_drop_in(kept[unit], _render_drop_in(_MOUNTS_HEADER, assertions))
@@ -108,8 +113,8 @@ def release_unit_gates() -> dict[str, Path]:
 
 
 def _find_undefined_mounts(units: Iterable[str]) -> set[str]:
-    """Return the mount units that do not exist. A drop-in for one would only disable a future entry of fstab."""
-    mounts = {unit for unit in units if unit.endswith(".mount")}
+    """Return the mount and automount units that do not exist. A drop-in would only disable a future entry of fstab."""
+    mounts = {unit for unit in units if unit.endswith((".mount", ".automount"))}
     if not mounts or not has_systemd():
         return set()
     reload_systemd()  # fstab may have a new entry

@@ -32,7 +32,7 @@ from hbcore.admin.diff import format_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent, find_unit_name
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import PlannedEffect
@@ -41,6 +41,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.host.services import is_enabled_at_boot
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import Address, Problem, Resource
@@ -431,7 +432,10 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
         if duplicate is not None:
             text = coded("pcmk-address-used", ip=ip, group=group_by_resource[duplicate])
             yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, location=group, values=subjects)
-        problems = _check_resource(spec) if is_changed else ()
+        problems = [*_check_resource(spec)] if is_changed else []
+        was_single = member in old_members and old_members[member].agent == spec.agent and member not in old_modes
+        if mode == "no" and not was_single:
+            problems += _check_boot_start(spec)
         for item in (*problems, *check_clone_member(member, spec, _find_agent(spec), mode)):
             text = coded(item.code, **dict(item.args))
             yield ConfigFinding(
@@ -463,6 +467,16 @@ def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
                 findings.error(0, "pcmk-parameter", name=name)
     elif isinstance(agent, MissingAgent):
         preflight.report_missing_agent(agent, 0, AGENT_PATHS.config_dir, findings)
+    return findings.finish()
+
+
+def _check_boot_start(spec: PrimitiveSpec) -> Sequence[Problem]:
+    """Reject a unit that this node starts at boot. Pacemaker stops the surplus copies, but disables none."""
+    findings = ProblemReport("")
+    agent = _find_agent(spec)
+    with contextlib.suppress(OSError):  # `_check_resource` reports that
+        if isinstance(agent, ResolvedAgent) and is_enabled_at_boot(unit := find_unit_name(agent)):
+            findings.error(0, "pcmk-unit-enabled", unit=unit)
     return findings.finish()
 
 

@@ -19,7 +19,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, shared_secrets
-from hbcore.admin.check import databases, drbd, members, readiness
+from hbcore.admin.check import databases, drbd, members, readiness, removed_units
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
@@ -157,13 +157,15 @@ def validate_files(
 def _check_additions(
     old: ClusterConfig | None, new: ClusterConfig, config_dir: Path, staging_dir: Path, *, send_pings: bool
 ) -> list[Problem]:
-    """Check the resources, alert targets and ping nodes that a change adds. `old` is None if it is invalid."""
+    """Check what a change adds, and the units that it removes. `old` is None if it is invalid."""
     node = get_local_node_name()
     old_resources = [item for group in old.groups for item in group.resources] if old else []
     problems = list(validate_ocf_resources(new, staging_dir, old_resources))
     problems += readiness.check_disks(new.groups, node, old_resources)
     problems += drbd.find_problems(new, config_dir, node, old)
     problems += databases.find_problems(new, node, old)
+    if old is not None:
+        problems += removed_units.find_problems(old, new, config_dir, node)
     old_targets = {target.to for target in old.alerts} if old else set()
     if targets := [target for target in new.list_alert_targets(node) if target.to not in old_targets]:
         from hbcore.alerts.delivery import check_alert_targets  # slow to load

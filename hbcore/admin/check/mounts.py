@@ -11,12 +11,15 @@ from pathlib import Path
 
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
+    DEVICE_DIRS,
     FSTAB,
     SHARE_PORTS,
     Mount,
     find_mount_point,
+    is_writable_local_mount,
     iter_boot_mounts,
     iter_mounts,
+    to_device_path,
 )
 from hbcore.config.storage_order import check_mount_points
 from hbcore.config.syntax.lines import ProblemReport
@@ -86,6 +89,7 @@ def find_problems(
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
     _check_mount_point_links(config, findings)
     _check_device_aliases(config, findings)
+    _check_standby_protection(config, findings)
     _check_mount_units(config, fstab, findings)
     return findings.finish()
 
@@ -152,6 +156,21 @@ def _read_untrusted_link(directory: Path, shares: Collection[str]) -> str:
             target = step.parent / step.readlink() / directory.relative_to(step)
             return os.path.normpath(target) if find_replaceable(step.parent) else ""
     return ""
+
+
+def _check_standby_protection(config: ClusterConfig, findings: ProblemReport) -> None:
+    """Refuse a disk that a standby would not claim because of its name, or would mount at the first access."""
+    automounts = {mount.directory for mount in list_mounts() if mount.fstype == "autofs"}
+    for group in (group for group in config.groups if group.exclusive):
+        for resource in group.resources:
+            if resource.filesystem is None or resource.policy.per_node or not is_writable_local_mount(resource):
+                continue
+            if (directory := find_mount_point(resource)) in automounts:
+                findings.refuse(group.location.line, "disk-automount", directory=directory)
+            path = to_device_path(resource.filesystem[0])
+            is_unwatched = path and group.claims_disks and not path.startswith(DEVICE_DIRS)
+            if is_unwatched and os.path.realpath(path).startswith("/dev/"):
+                findings.refuse(group.location.line, "disk-link-unwatched", device=path)
 
 
 def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:

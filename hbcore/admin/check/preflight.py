@@ -179,6 +179,7 @@ def _add_host_problems(
     local_config = options.select_local_duties(draft)
     problems += network.find_problems(draft, local_config.groups, options.proc)
     problems += mounts.find_problems(local_config)
+    problems += volumes.find_overlapping_disks(local_config)
     problems += secrets.check_credential(draft, options.config_dir, options.node)
     problems += fence_agents.find_problems(local_config, options.node)
     problems += secrets.find_unusable_files(draft, options.config_dir, options.node)

@@ -15,12 +15,10 @@ from pathlib import Path
 from hbcore.agents.lookup import AgentPaths, map_units
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.daemon.drivers.disks import get_protected_device, resolve_device
 from hbcore.daemon.drivers.unit_gate_plan import plan_gates
 from hbcore.daemon.monitors.shared_disks import RequiredDisk, iter_required_disks, watch_disks
 from hbcore.daemon.monitors.units import check_units
-from hbcore.host.procfs import ROOT, list_mounts
-from hbcore.host.storage.block_devices import is_left_to_multipath, is_plain_disk
+from hbcore.host.procfs import list_mounts
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
 
 
@@ -37,22 +35,7 @@ def find_problems(config: ClusterConfig, config_dir: Path, node: str) -> tuple[P
         path = os.path.normpath(mount.directory)
         if path.startswith("/") and path not in mounted and not os.path.isdir(path):
             findings.warning(mount.group.location.line, "mount-point-missing", path=path)
-    return (*findings.finish(), *check_disks(config.groups, node), *check_claims(config.groups, node))
-
-
-def check_claims(groups: Sequence[GroupDef], node: str, root: Path = ROOT) -> tuple[Problem, ...]:
-    """Report the shared disks that only multipathd keeps `node`, which is this host, from claiming."""
-    findings = ProblemReport("haresources")
-    for disk in iter_required_disks(groups, node):
-        group = disk.group
-        if not group.claims_disks or len(group.prefer) < 2:
-            continue
-        if disk.name not in map(get_protected_device, group.resources):
-            continue
-        device = resolve_device(disk.name)
-        if device is not None and is_plain_disk(device.sysfs_dir) and is_left_to_multipath(device.sysfs_dir, root):
-            findings.note(group.location.line, "disk-claim-multipathd", device=disk.name)
-    return findings.finish()
+    return (*findings.finish(), *check_disks(config.groups, node))
 
 
 def check_disks(groups: Sequence[GroupDef], node: str, skip: Collection[Resource] = ()) -> tuple[Problem, ...]:

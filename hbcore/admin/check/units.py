@@ -7,7 +7,14 @@ from typing import NamedTuple
 
 from hbcore.agents.lookup import ResolvedAgent, find_unit_name
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.services import LINK_DIR, SystemdUnit, hides_failure, list_unbound_helpers, query_units
+from hbcore.host.services import (
+    LINK_DIR,
+    SystemdUnit,
+    hides_failure,
+    list_unbound_helpers,
+    list_unordered_jobs,
+    query_units,
+)
 from hbcore.model.config import GroupDef, Resource
 
 TRIGGER_SUFFIXES = (".timer", ".path", ".socket")
@@ -29,7 +36,7 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
     """
     try:
         units = query_units(find_unit_name(item.agent) for item in agents)
-        pulled_in = query_units(name for unit in units.values() for name in unit.pulls_in)
+        related = query_units(name for unit in units.values() for name in (*unit.pulls_in, *unit.dependents))
     except OSError as error:
         findings.warning(0, "units-unchecked", reason=error.strerror)
         return
@@ -55,8 +62,12 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
             findings.error(line, "unit-after-hbcored", unit=unit.name)
         elif group and group.exclusive and not resource.policy.per_node:
             managed = {other.name for other in units.values()} | {member.kind for member in group.disabled}
-            for helper in list_unbound_helpers(unit, pulled_in, managed):
+            helpers = list_unbound_helpers(unit, related, managed)
+            for helper in helpers:
                 findings.error(line, "unit-helper-unbound", unit=unit.name, helper=helper)
+            for job in list_unordered_jobs(unit, related, managed):
+                if job not in helpers:
+                    findings.refuse(line, "unit-job-unordered", unit=unit.name, helper=job)
 
 
 def _starts_unmanaged_unit(unit: SystemdUnit, group: GroupDef) -> bool:

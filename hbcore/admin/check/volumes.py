@@ -1,7 +1,12 @@
-"""Reject a logical volume that no resource activates. A standby would keep its mapping through `pvmove`."""
+"""Check the layers below the disks of the groups.
+
+A logical volume that no resource activates would keep its mapping on a standby through `pvmove`. Two devices that share
+data would be mounted by two nodes as soon as their groups part.
+"""
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -9,6 +14,7 @@ from pathlib import Path
 
 from hbcore.config.data_location import list_resources_with_primaries
 from hbcore.config.mounts import (
+    DEVICE_DIRS,
     convert_mount_unit,
     find_mount_point,
     get_volume_group,
@@ -17,6 +23,7 @@ from hbcore.config.mounts import (
 )
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import ROOT, read_text
+from hbcore.host.storage.disk_identity import is_overlapping
 from hbcore.model.config import ClusterConfig, Problem, Resource
 
 # lvm(8), "Valid names". The other directories belong to drivers and to udev.
@@ -36,6 +43,24 @@ def find_unmanaged_volumes(config: ClusterConfig, node: str, root: Path = ROOT) 
             device = "" if resource.policy.per_node else _find_written_device(resource)
             if device and not set(_list_volume_groups(device, earlier, root)) <= set(map(get_volume_group, earlier)):
                 findings.error(group.location.line, "disk-volume-unmanaged", device=device)
+    return findings.finish()
+
+
+def find_overlapping_disks(config: ClusterConfig, root: Path = ROOT) -> tuple[Problem, ...]:
+    """Refuse two groups that mount the same data through different devices, or through a mount unit."""
+    findings = ProblemReport("haresources")
+    mounts = [
+        (group, resource, to_device_path(_find_written_device(resource)))
+        for group in config.groups
+        for resource in group.resources
+        if group.claims_disks and find_mount_point(resource) and not resource.policy.per_node
+    ]
+    disks = [mount for mount in mounts if mount[2].startswith(DEVICE_DIRS)]
+    for (owner, first, other), (group, second, path) in itertools.combinations(disks, 2):
+        # `mounts.find_problems` rejects two names of one device node.
+        is_rejected = first.filesystem and second.filesystem and os.path.realpath(other) == os.path.realpath(path)
+        if group is not owner and not is_rejected and is_overlapping(other, path, root):
+            findings.refuse(group.location.line, "disk-overlap", device=path, other=other)
     return findings.finish()
 
 

@@ -61,7 +61,6 @@ MAX_CONCURRENT_CONNECTIONS = 32
 # The notes of `hbctl config check` that suggest a fix, or say that something was not checked.
 REPORTED_NOTES = (
     "drbd-check-ping-interval",
-    "disk-claim-multipathd",
     "disk-not-verified",
     "agent-validation-unchecked",
 )

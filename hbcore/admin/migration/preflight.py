@@ -36,7 +36,8 @@ from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.procfs import read_text
-from hbcore.host.services import has_systemd
+from hbcore.host.services import find_starter, has_systemd
+from hbcore.host.unit_gates import read_unit_gates
 from hbcore.host.vip_placement import is_link_local
 from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import ClusterConfig, Problem
@@ -113,6 +114,7 @@ def export_handover(addresses: Sequence[str], *, trusts_witnesses: bool) -> Hand
     )
     files = {name: file.text.encode() for name, file in export.files.items()}
     _check_pacemaker(status.node, files)
+    _check_mount_units(config)
     cib.check_forecast(cib.parse(export.files[CIB_XML].text), plan, locate_resources(status, plan))
     return HandoverExport(findings=findings, plan=plan, files=files)
 
@@ -121,6 +123,19 @@ def locate_resources(status: ClusterStatus, plan: MigrationPlan) -> dict[str, st
     """Return the node of each resource that hbcored does not know to be stopped, by its ID in the CIB."""
     nodes = {(g.name, r.name): r.node for g in status.groups for r in g.resources if r.state != "stopped"}
     return {item.id: node for item in plan.resources if (node := nodes.get((item.group, item.name)))}
+
+
+def _check_mount_units(config: ClusterConfig) -> None:
+    """Refuse a mount unit that this host would start at boot. It loses its gate, because Pacemaker must start it."""
+    gated = set(read_unit_gates())
+    for resource in (item for group in config.groups for item in (*group.resources, *group.disabled)):
+        if resource.kind.endswith(".mount") and resource.kind in gated:
+            try:
+                starter = find_starter(resource.kind, gated)
+            except OSError as error:
+                raise ControlError("units-unchecked", reason=error.strerror) from None
+            if starter:
+                raise ControlError("unit-left-pulled-in", unit=resource.kind, starter=starter)
 
 
 def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:

@@ -216,7 +216,7 @@ def _retire(context: StepContext) -> list[Message]:
         raise ControlError("migration-watchdog-armed", node=context.node, device=device)
     _release_addresses(context.node, config)
     _order_units_before_pacemaker()
-    return unit_release.remove_unit_gates()  # after a rollback, hbcored installs them again
+    return unit_release.remove_unit_gates(is_migration=True)  # after a rollback, hbcored installs them again
 
 
 def _load_config() -> ClusterConfig:

@@ -182,7 +182,7 @@ def _add_fence_device_alarms(state: EngineState, inputs: StatusInputs, alarm: Ra
             continue
         has_fallback = has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
         code = "alarm-fence-redundancy" if has_fallback else "alarm-fence-device"
-        if result.is_wrong_machine:  # a fallback would never be tried
+        if result.is_wrong_machine:  # it does respond, so the other texts would be wrong
             code = "alarm-fence-ineffective"
         alarm(code, f"{device.agent} {device.node}", node=device.node, agent=device.agent, error=result.error)
 
@@ -207,6 +207,8 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
     for unlisted in {disk.group.name: disk for disk in reversed(inputs.unlisted_disks)}.values():
         args = {"disk": unlisted.disk, "agent": unlisted.device.agent, "node": unlisted.device.node}
         alarm("alarm-disk-unlisted", unlisted.group.name, group=unlisted.group.display_name, **args)
+    for path in inputs.reserved_disks:
+        alarm("alarm-disk-reserved", path, disk=path)
     for disk in inputs.missing_disks:
         args = {"group": disk.group.display_name, "device": disk.name, "node": state.node_name}
         alarm("alarm-disk-missing", disk.group.name, **args)

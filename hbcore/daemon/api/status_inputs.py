@@ -72,6 +72,7 @@ class StatusInputs(Struct):
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     missing_disks: Sequence[RequiredDisk] = ()
+    reserved_disks: Sequence[str] = ()  # see `watch_reservations`
     unlisted_disks: Sequence[UnlistedDisk] = ()
     busy_disks: Sequence[BusyDisk] = ()  # StandbyClaims.list_busy
     unreleased_disks: Sequence[BusyDisk] = ()  # ReleaseCheck.list_busy

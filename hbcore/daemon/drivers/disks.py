@@ -9,14 +9,16 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
+    DEVICE_DIRS,
     FSTAB,
     SHARE_PORTS,
     convert_mount_unit,
@@ -26,7 +28,7 @@ from hbcore.config.mounts import (
     to_device_path,
 )
 from hbcore.daemon.drivers.mount_sources import AcceptedMounts, is_other_directory
-from hbcore.daemon.monitors.shared_disks import DEVICE_DIRS, is_offline, iter_required_disks
+from hbcore.daemon.monitors.shared_disks import is_offline, iter_required_disks
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
@@ -39,7 +41,7 @@ from hbcore.host.storage import block_devices
 from hbcore.host.storage.block_devices import BlockDevice, ClaimResult, DiskClaim, find_block_device
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECOND, Resource, is_network_share
+from hbcore.model.config import SECOND, GroupDef, Resource, is_network_share
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import RUNNING_OUTCOMES, OperationFinished, OperationOutcome
 from hbcore.trusted_paths import resolve_trusted_links
@@ -77,6 +79,11 @@ def _needs_release(run: RunOperation) -> bool:
     if run.resource.filesystem is None:
         return run.is_exclusive and bool(find_mount_point(run.resource))
     return bool(get_protected_device(run.resource))
+
+
+async def _read_mount_unit(unit: Resource) -> Resource:
+    """Return the Filesystem resource that equals a mount unit, or the unit. systemd's `What` follows the mount."""
+    return convert_mount_unit(unit, await asyncio.to_thread(read_unit_files, unit.kind))
 
 
 def resolve_device(name: str) -> BlockDevice | None:
@@ -159,7 +166,7 @@ class ReleaseCheck:
         device = find_block_device(self._mounted.get(resource.instance_name, ""))
         began_ns = clock.now_ns() - result.duration_ns
         busy = None
-        if device is not None and not self._is_mounted_on_purpose(device, run):
+        if device is not None and not await self._is_mounted_on_purpose(device, run):
             busy = await self._wait_for_release(run, device, began_ns + run.timeout_ns)
         if busy is not None:
             detail = coded("disk-not-released", device=busy.device, holder=busy.holder)
@@ -182,9 +189,7 @@ class ReleaseCheck:
         if mount is None or mount.fstype == "autofs" or self._accepted.has(resource, mount):
             return ""
         if self._mounting.pop(resource.instance_name, None) != run.op:
-            wanted = resource
-            if resource.filesystem is None:  # systemd's property `What` follows the actual mount
-                wanted = convert_mount_unit(resource, await asyncio.to_thread(read_unit_files, resource.kind))
+            wanted = resource if resource.filesystem else await _read_mount_unit(resource)
             if detail := self._check_disk(resource, wanted, mount):
                 return detail
             if wanted.filesystem is None or (is_other := await is_other_directory(wanted, mount)) is None:
@@ -212,7 +217,7 @@ class ReleaseCheck:
         device = find_block_device(self._mounted.get(run.resource.instance_name, ""))
         if device is None or not self._replaces_stop(run):
             return result
-        if not block_devices.is_mounted(device) or self._is_mounted_on_purpose(device, run):
+        if not block_devices.is_mounted(device) or await self._is_mounted_on_purpose(device, run):
             return result
         detail = coded("disk-not-released", device=device.path, holder=await _describe_holder(device))
         return OperationFinished(run.op, OperationOutcome.FAILED, detail, result.duration_ns)
@@ -240,14 +245,17 @@ class ReleaseCheck:
                 return self._busy[key]
             await asyncio.sleep(RELEASE_RETRY_S)
 
-    def _is_mounted_on_purpose(self, device: BlockDevice, run: RunOperation) -> bool:
+    async def _is_mounted_on_purpose(self, device: BlockDevice, run: RunOperation) -> bool:
         """True if another resource, which is then checked instead, or fstab has mounted the device somewhere else.
 
-        A mount unit may be a bind mount, so any mount in this namespace counts for it.
+        For a mount unit that may be a bind mount, any mount in this namespace counts.
         """
         resource = run.resource
         if resource.filesystem is None:
-            return bool(block_devices.find_mount_directory(device, "self"))
+            if not block_devices.find_mount_directory(device, "self"):
+                return False
+            if not get_protected_device(await _read_mount_unit(resource)):
+                return True
         for group in self._state.groups.values():
             for entry in group.lifecycle.resources:
                 name, _, _ = entry.resource.filesystem or ("", "", "")
@@ -330,6 +338,7 @@ class StandbyClaims:
         self._tasks = tasks
         self._groups: list[str] = []  # those with disks to protect on this node
         self._permanent: set[StandbyDisk] = set()  # the disks that no resource creates or removes
+        self._mount_units: dict[str, Resource] = {}  # the result of `_read_mount_unit`, by unit
         self._wanted: set[StandbyDisk] = set()
         self._claims: dict[StandbyDisk, DiskClaim] = {}  # a released one stays until its helper has exited
         self._busy: dict[StandbyDisk, BusyDisk] = {}
@@ -341,8 +350,27 @@ class StandbyClaims:
 
     def follow_definitions(self) -> None:
         """Select the groups to protect. Call this when their active definitions have changed."""
-        node = self._state.node_name
         groups = [group.definition for group in self._state.groups.values()]
+        self._select_groups(groups)
+        self._tasks.restart("mount-units", self._read_mount_units(groups))
+
+    async def _read_mount_units(self, groups: Sequence[GroupDef]) -> None:
+        """Protect the disks of mount units too. Only systemd knows which those are."""
+        resources = (item for group in groups if group.exclusive for item in group.resources)
+        units = [item for item in resources if not (item.filesystem or item.policy.per_node) and find_mount_point(item)]
+        mount_units = {unit.kind: await _read_mount_unit(unit) for unit in units}
+        if mount_units != self._mount_units:
+            self._mount_units = mount_units
+            self._select_groups([group.definition for group in self._state.groups.values()])
+            self._state.extend_steady_state(clock.now_ns())
+            self.sync()
+
+    def _convert(self, resource: Resource) -> Resource:
+        return self._mount_units.get(resource.kind, resource)
+
+    def _select_groups(self, definitions: Sequence[GroupDef]) -> None:
+        node = self._state.node_name
+        groups = [replace(group, resources=tuple(map(self._convert, group.resources))) for group in definitions]
         self._groups = [
             group.name
             for group in groups
@@ -365,7 +393,7 @@ class StandbyClaims:
 
     async def wait_released(self, run: RunOperation) -> None:
         """Wait until the claims that `sync` has ended cannot disturb the start or stop of a file system."""
-        if run.operation == "status" or run.resource.filesystem is None:
+        if run.operation == "status" or self._convert(run.resource).filesystem is None:
             return
         for disk, claim in list(self._claims.items()):
             if disk.group == run.group:
@@ -381,7 +409,7 @@ class StandbyClaims:
             return ""
         if detail := _describe_wrong_mount(run.resource, _find_mount(find_mount_point(run.resource))):
             return detail
-        disk = StandbyDisk(run.group, get_protected_device(run.resource))
+        disk = StandbyDisk(run.group, get_protected_device(self._convert(run.resource)))
         if block_devices.is_ambiguous(to_device_path(disk.device)):
             return coded("disk-ambiguous", device=disk.device)
         if disk not in self._stale:
@@ -398,10 +426,10 @@ class StandbyClaims:
             return
         if group.phase in ACTIVE_PHASES or not self._runs_elsewhere(group):
             return
-        mounts = [entry for entry in group.lifecycle.resources if entry.resource.filesystem is not None]
+        mounts = [entry for entry in group.lifecycle.resources if self._convert(entry.resource).filesystem is not None]
         if all(entry.state is ResourcePhase.STOPPED for entry in mounts):
             for entry in mounts:
-                if device := get_protected_device(entry.resource):
+                if device := get_protected_device(self._convert(entry.resource)):
                     yield StandbyDisk(group.name, device)
 
     def _runs_elsewhere(self, group: Group) -> bool:
@@ -432,6 +460,8 @@ class StandbyClaims:
 
     async def _hold(self, disk: StandbyDisk, device: BlockDevice) -> ClaimResult:
         """Try to claim the device, and keep it for as long as it remains the disk and may be claimed."""
+        if block_devices.is_ambiguous(to_device_path(disk.device)):  # the link may lead to a clone
+            return ClaimResult.UNKNOWN
         claim = self._claims[disk] = DiskClaim(device)
         try:
             result = await claim.acquire()

@@ -59,6 +59,13 @@ AGENT_ENVIRONMENT = {
     # agent that does not know it could refuse it.
     "PCMK_service": "pacemaker-fenced",
 }
+# The stock agents that report a machine as off while its memory is saved, in the state that the comment names. Their
+# `off` then does nothing, and `on` resumes the machine with its disks mounted.
+RESUMING_AGENTS = frozenset({
+    "fence_aliyun", "fence_aws", "fence_azure_arm",  # hibernated
+    "fence_pve", "fence_vbox", "fence_virsh", "fence_virt", "fence_xvm",  # saved
+    "fence_skalar", "fence_vmware", "fence_vmware_rest", "fence_vmware_soap", "fence_vmware_vcloud",  # suspended
+})  # fmt: skip
 CANCELED = "cancelled"  # the error of an attempt that was called off
 
 
@@ -68,7 +75,7 @@ class FenceResult(Struct, frozen=True):
     Attributes:
         at: When it finished, in Unix seconds, or 0 if there has been none.
         error: Why it failed, or "" if it succeeded.
-        is_wrong_machine: The device reports a running node as off, so fencing would succeed without any effect.
+        is_wrong_machine: The device has reported a running node as off, and has not reported it as on since.
     """
 
     at: float = 0.0
@@ -87,8 +94,13 @@ class _Attempt:
     """A request to fence a node, and what the engine has said about it since."""
 
     request: FenceNode
+    first_status: dict[FenceDevice, int] = field(default_factory=dict)  # the exit code of each device's first answer
     permitted: asyncio.Event = field(default_factory=asyncio.Event)
     canceled: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def may_resume(self, device: FenceDevice) -> bool:
+        """True if `on` could continue a suspended machine, because this attempt has not powered it off."""
+        return device.agent in RESUMING_AGENTS and self.first_status.get(device) == EXIT_OFF
 
     async def run_until_canceled(self, work: Coroutine[Any, Any, str]) -> str:
         """Return the result of `work`, or abandon it and return CANCELED. It must not change the node's power."""
@@ -128,6 +140,7 @@ class Fencer:
         self._spawn = spawn
         self._attempts: dict[str, _Attempt] = {}  # the latest one for each node
         self._fabric_errors: dict[str, str] = {}  # the result of `find_fabric_error`, by agent
+        self._wrong_devices: set[FenceDevice] = set()  # see `FenceResult.is_wrong_machine`
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
 
@@ -140,6 +153,7 @@ class Fencer:
         if set(devices) - self.results.keys():
             self._check_due.set()
         self.results = {device: self.results.get(device, FenceResult()) for device in devices}
+        self._wrong_devices &= set(devices)
 
     def recheck_failed_devices(self) -> None:
         """Check the devices at once if any is failing, because the fault may just have been repaired."""
@@ -154,9 +168,21 @@ class Fencer:
             self._verified_until = 0.0
             self._check_due.set()
 
-    def _record(self, device: FenceDevice, error: str, *, is_wrong_machine: bool = False) -> None:
+    def _record(self, device: FenceDevice, error: str) -> None:
         if device in self.results:
-            self.results[device] = FenceResult(time.time(), error, is_wrong_machine)
+            self.results[device] = FenceResult(time.time(), error, device in self._wrong_devices)
+
+    async def _ask_status(self, device: FenceDevice, spent_ns: int = 0) -> tuple[int, str]:
+        """Run the action "status". An "off" is a failure if the device has said that of the running node too.
+
+        Such a device may be asking the wrong hypervisor, so only an "on" shows that it has found the machine again.
+        """
+        code, output = await run_fence_agent(device, "status", spent_ns=spent_ns)
+        if code == 0:
+            self._wrong_devices.discard(device)
+        elif code == EXIT_OFF and device in self._wrong_devices:
+            return 1, coded("fence-was-wrong", node=device.node)
+        return code, output
 
     def _report_success(self, request: FenceNode, devices: list[FenceDevice]) -> None:
         is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
@@ -227,12 +253,13 @@ class Fencer:
             return
         for attempt in range(MAX_ATTEMPTS):  # `monitor` does not check the node's port
             await asyncio.sleep(attempt * OFF_RECHECK_DELAY_S)
-            code, output = await run_fence_agent(device, "status")
+            code, output = await self._ask_status(device)
             # A node whose SCSI key is missing reports that itself.
             if code != EXIT_OFF or device.is_storage_fence or not is_running(device.node):
                 self._record(device, "" if code in (0, EXIT_OFF) else output)
                 return
-        self._record(device, coded("fence-wrong-machine", node=device.node), is_wrong_machine=True)
+        self._wrong_devices.add(device)
+        self._record(device, coded("fence-wrong-machine", node=device.node))
 
     async def _fence(self, attempt: _Attempt) -> None:
         """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.
@@ -255,7 +282,7 @@ class Fencer:
                 await asyncio.sleep(request.min_off_ns / SECOND)
             for device in fenced:  # storage fencing needs no "on": the node reboots and registers its key itself
                 power_on = (device.reboot and not request.keep_off) or fenced != devices
-                if power_on and not (device.is_storage_fence or device.is_reset_only):
+                if power_on and not (device.is_storage_fence or device.is_reset_only or attempt.may_resume(device)):
                     await self._power_on(device)  # also after a partial batch: the node needs all its power supplies
             if fenced == devices:
                 return
@@ -268,6 +295,7 @@ class Fencer:
             off_errors = [
                 _check_sbd(request, [device])
                 or await self._recall_fabric_error(device)
+                or (coded("fence-was-wrong", node=device.node) if device in self._wrong_devices else "")
                 or await _verify_already_off(device)
                 for device in devices
             ]
@@ -300,7 +328,7 @@ class Fencer:
             remaining = batch[len(fenced) :]
             if any(spent_ns[device] >= device.timeout_ns for device in remaining):
                 break
-            if error := await attempt.run_until_canceled(self._query_devices(remaining, spent_ns)):
+            if error := await attempt.run_until_canceled(self._query_devices(attempt, remaining, spent_ns)):
                 continue
             if error := await attempt.run_until_canceled(self._await_permission(attempt, batch)):
                 break
@@ -331,17 +359,20 @@ class Fencer:
         await asyncio.sleep(max(device.delay_ns for device in batch) / SECOND)
         return ""
 
-    async def _query_devices(self, devices: list[FenceDevice], spent_ns: dict[FenceDevice, int]) -> str:
+    async def _query_devices(
+        self, attempt: _Attempt, devices: list[FenceDevice], spent_ns: dict[FenceDevice, int]
+    ) -> str:
         """Return "" if each device answers a status query, whether with "on" or "off". Add the times to `spent_ns`."""
         for device in devices:
             if device not in self.results:
                 return CANCELED
             began_ns = time.monotonic_ns()
-            code, output = await run_fence_agent(device, "status", spent_ns=spent_ns[device])
+            code, output = await self._ask_status(device, spent_ns[device])
             spent_ns[device] += time.monotonic_ns() - began_ns
             if code not in (0, EXIT_OFF):
                 self._record(device, output)
                 return _attribute_error(device, output)
+            attempt.first_status.setdefault(device, code)
         return ""
 
     async def _await_permission(self, attempt: _Attempt, batch: list[FenceDevice]) -> str:

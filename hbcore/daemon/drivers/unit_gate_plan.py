@@ -47,22 +47,29 @@ def plan_mount_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGa
     """Return the gates that keep systemd from checking and mounting the file systems of exclusive groups.
 
     RequiresMountsFor= pulls in a disabled mount unit or a `noauto` entry of fstab, even for a unit that is refused.
+    An automount would make the directory of a disk a mount point on every node, and so open all its gates.
     Like systemd-fstab-generator(8), this resolves symbolic links, but not for a share, whose server may hang. Nor does
     it follow a link that another user can replace, who could otherwise have any mount unit gated, and later disabled.
     """
     directories = set()
+    disk_directories = set()
     managed_units = set()
     for group in groups:
         for resource in (*group.resources, *group.disabled):
             if resource.agent == "systemd":
                 managed_units.add(resource.kind)
             if group.exclusive and not resource.policy.per_node and (directory := find_mount_point(resource)):
-                directories.add(resolve_trusted_links(directory) if mounts_block_device(resource) else directory)
+                if mounts_block_device(resource):
+                    disk_directories.add(resolve_trusted_links(directory))
+                else:
+                    directories.add(directory)
     checked = [entry for entry in parse_fstab(fstab) if entry.path and entry.is_checked]
     gates = {}
-    for directory in sorted(filter(str.isprintable, directories - {"/"})):
+    for directory in sorted(filter(str.isprintable, (directories | disk_directories) - {"/"})):
         gate = UnitGate(needs_permit=False, mount_points=frozenset({directory}), skips_unit=True)
         gates[f"{_escape_path(directory)}.mount"] = gate
+        if directory in disk_directories:
+            gates[f"{_escape_path(directory)}.automount"] = gate
         for entry in checked:
             if resolve_trusted_links(entry.directory) == directory:
                 gates[f"systemd-fsck@{_escape_path(entry.path)}.service"] = gate

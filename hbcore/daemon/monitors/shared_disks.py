@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
-from hbcore.config.mounts import get_volume_group, to_device_path
+from hbcore.config.mounts import DEVICE_DIRS, get_volume_group, to_device_path
 from hbcore.host.process.run import run_process
 from hbcore.host.procfs import read_text
 from hbcore.host.storage.block_devices import is_ambiguous
@@ -23,7 +23,6 @@ from hbcore.model.config import GroupDef, Resource
 POLL_INTERVAL_S = 5.0
 CONFIRM_DELAY_S = 1.0  # udev removes and recreates links when it rescans a disk
 LVM_INTERVAL_S = 30.0  # vgs reads every disk; this is also how long it may take
-DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 SYSFS_BLOCK = Path("/sys/class/block")
 OFFLINE_STATES = ("offline", "transport-offline")  # of a SCSI device; "blocked" means that it is reconnecting
 # Takes no locks, and includes the volume groups that another node owns (lvmsystemid(7), lvmlockd(8)).

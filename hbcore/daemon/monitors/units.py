@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from hbcore.host.services import SystemdUnit, hides_failure, list_unbound_helpers, query_units
+from hbcore.host.services import SystemdUnit, hides_failure, list_unbound_helpers, list_unordered_jobs, query_units
 from hbcore.host.unit_gates import UnitGate, is_gate_loaded
 from hbcore.model.config import GroupDef, Resource
 
@@ -39,7 +39,7 @@ def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates
     """Ask systemd about the units in `names`, a result of `map_units`. This blocks while systemd reloads."""
     try:
         units = _query_with_retry(list(names.values()))
-        pulled_in = _query_with_retry([name for unit in units.values() for name in unit.pulls_in])
+        related = _query_with_retry([name for unit in units.values() for name in (*unit.pulls_in, *unit.dependents)])
     except OSError as error:
         return UnitReport([UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})])
     warnings = {}
@@ -54,7 +54,8 @@ def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates
                 is_exclusive = group.exclusive and not resource.policy.per_node
                 found = list(_check_unit(unit, gates.get(name), group.display_name, is_exclusive))
                 if is_exclusive:
-                    for helper in list_unbound_helpers(unit, pulled_in, managed):
+                    helpers = list_unbound_helpers(unit, related, managed)
+                    for helper in (*helpers, *list_unordered_jobs(unit, related, managed)):
                         found.append(UnitWarning("alarm-unit-helper", helper, {"unit": unit.name, "helper": helper}))
                 for warning in found:
                     warnings[warning.code, warning.subject] = warning

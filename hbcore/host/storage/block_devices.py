@@ -24,8 +24,6 @@ from hbcore.host.procfs import ROOT, MountEntry, list_directory, list_mounts, li
 
 _PLAIN_DISK = re.compile(r"(sd|vd|xvd|ubd)[a-z]+|nvme\d+n\d+|loop\d+")
 _MULTIPATH_PREFIXES = ("sd", "nvme")  # multipath.conf(5): the other plain disks are blacklisted by default
-_MULTIPATH_DAEMONS = ("sbin/multipathd", "usr/sbin/multipathd")
-_MULTIPATH_UNIT = "etc/systemd/system/multipathd.service"  # a link to /dev/null while it is masked
 _SYSFS_MOUNT_PATTERNS = ("ext4/{}", "xfs/{}", "btrfs/*/devices/{}")  # in /sys/fs
 _CONTENT_LINK = re.compile(r"/dev/(disk/by-(?:part)?(?:uuid|label)/.+)")  # a copy of a disk gets these links too
 _EXIT_POLL_INTERVAL_S = 0.005
@@ -172,14 +170,14 @@ def _find_value(lines: list[str], prefix: str) -> str:
 
 
 def is_claimable(sysfs_dir: Path, root: Path = ROOT) -> bool:
-    """True for a plain disk or partition that no other storage layer uses or may want.
+    """True for a plain disk or partition that no other storage layer uses or wants.
 
     An open volume of LVM, multipath, MD or DRBD cannot be deactivated, and multipath cannot add a claimed path.
     """
-    return is_plain_disk(sysfs_dir) and not is_left_to_multipath(sysfs_dir, root)
+    return _is_plain_disk(sysfs_dir) and not _is_left_to_multipath(_find_whole_disk(sysfs_dir), root)
 
 
-def is_plain_disk(sysfs_dir: Path) -> bool:
+def _is_plain_disk(sysfs_dir: Path) -> bool:
     """True for a disk or partition that is neither a volume of another storage layer nor used by one."""
     disk = _find_whole_disk(sysfs_dir)
     if not _PLAIN_DISK.fullmatch(disk.name):
@@ -187,12 +185,13 @@ def is_plain_disk(sysfs_dir: Path) -> bool:
     return not any(list_directory(disk / "holders")) and not any(list_directory(sysfs_dir / "holders"))
 
 
-def is_left_to_multipath(sysfs_dir: Path, root: Path = ROOT) -> bool:
-    """True for a SCSI or NVMe disk or partition if multipathd is installed and not masked."""
-    if not _find_whole_disk(sysfs_dir).name.startswith(_MULTIPATH_PREFIXES):
+def _is_left_to_multipath(disk: Path, root: Path) -> bool:
+    """True if multipath's udev rule has taken the disk as a path, or if udev has yet to run its rules for the disk."""
+    database = root / "run/udev/data"
+    if not disk.name.startswith(_MULTIPATH_PREFIXES) or not database.is_dir():
         return False
-    is_installed = any((root / path).exists() for path in _MULTIPATH_DAEMONS)
-    return is_installed and os.path.realpath(root / _MULTIPATH_UNIT) != os.devnull
+    record = read_text(database / f"b{read_text(disk / 'dev').strip()}").splitlines()
+    return not record or "E:DM_MULTIPATH_DEVICE_PATH=1" in record
 
 
 def _find_whole_disk(sysfs_dir: Path) -> Path:

@@ -14,6 +14,7 @@ from pathlib import Path
 from hbcore.host.procfs import ROOT, list_directory, read_text
 
 _KERNEL_NAME = re.compile(r"(/dev/(?:sd|vd|xvd)[a-z]+)\d*")  # of a disk or its partition
+_MAPPED_PARTITION = re.compile(r"part(\d+)-")  # how kpartx(8) begins the UUID of a partition
 
 
 def is_omitted(path: str, listed: Sequence[str], root: Path = ROOT) -> bool:
@@ -39,6 +40,37 @@ def identify_disks(path: str, root: Path = ROOT) -> frozenset[str]:
 def is_stacked(path: str, root: Path = ROOT) -> bool:
     """True for a volume of another storage layer, such as multipath, LVM or MD, or a partition of one."""
     return any(list_directory(_find_whole_device(_locate(path, root)) / "slaves"))
+
+
+def is_overlapping(first: str, second: str, root: Path = ROOT) -> bool:
+    """True if two block devices certainly share data: one is the other, another path to it, or lies on it.
+
+    Two partitions of one disk do not, and neither do two volumes of one volume group.
+    """
+    one, other = _locate(first, root), _locate(second, root)
+    if not one.exists() or not other.exists():
+        return False
+    return _identify(one) in _list_containers(other) or _identify(other) in _list_containers(one)
+
+
+def _identify(device: Path) -> str:
+    """Return an ID that is the same for a disk or partition over all paths, and over its multipath device."""
+    uuid = read_text(device / "dm/uuid")
+    members = list(list_directory(device / "slaves"))
+    if number := read_text(device / "partition").strip():
+        return f"{_identify(device.resolve().parent)} part{number}"
+    if members and (partition := _MAPPED_PARTITION.match(uuid)):
+        return f"{_identify(members[0])} part{partition[1]}"
+    if members and uuid.startswith("mpath-"):
+        return _identify(members[0])
+    return read_text(device / "device/wwid").strip() or read_text(device / "wwid").strip() or device.name
+
+
+def _list_containers(device: Path) -> set[str]:
+    """Return the IDs of the device and of all devices on which it lies."""
+    whole = _find_whole_device(device)
+    below = list_directory(device / "slaves") if whole == device else [whole]
+    return {_identify(device)}.union(*map(_list_containers, below))
 
 
 def _locate(path: str, root: Path) -> Path:

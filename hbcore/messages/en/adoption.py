@@ -16,6 +16,12 @@ MESSAGES = {
     "hbcored.service and its alias heartbeat.service from the unit's After=, and run `systemctl daemon-reload`",
     "unit-helper-unbound": "{helper} could start on a standby, because PartOf= does not prevent that. Add "
     "BindsTo={unit} and After={unit} with `systemctl edit {helper}` on every server",
+    "unit-job-unordered": "{helper} depends on {unit}, but could run on a standby or during the unmount. Add "
+    "Requisite={unit} and After={unit} with `systemctl edit {helper}` on every server",
+    "unit-left-pulled-in": "{starter} would start {unit} outside the cluster's control. Disable {starter} or remove "
+    "its dependency on every server first",
+    "pcmk-unit-enabled": "{unit} starts at boot, so it would run on several nodes. Run `systemctl disable {unit}` on "
+    "every node first",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "alarm-unit-helper": "{helper} can start on {node} while {unit} runs on another node",
     "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node",

@@ -668,13 +668,16 @@ HOST_CHECKS = {
     "nfs",
     "agent-validation-unchecked": "not checked: the parameters of {resource}, because its validate-all did not finish",
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
-    "disk-claim-multipathd": "multipathd, a default on Ubuntu, turns off the claim on {device}, so a standby could "
-    "mount it by mistake. If this node has no multipath disk, run: "
-    "systemctl mask --now multipathd.service multipathd.socket",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
     "mount-point-link": "another user can replace a symbolic link in {directory}, so nothing is mounted through it: "
     "use the real path, {target}",
+    "disk-automount": "{directory} is an automount point, so any access would mount the disk on a standby: stop and "
+    "remove its automount unit, or its entry in /etc/fstab",
+    "disk-link-unwatched": "{device} is a link outside /dev, so a standby could mount its disk unnoticed: use a path "
+    "in /dev/disk/by-id",
+    "disk-overlap": "{device} shares data with {other}, which another group mounts, so two nodes could write to it: "
+    "use each disk in one group",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: remove that line",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",

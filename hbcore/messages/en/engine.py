@@ -690,6 +690,8 @@ MESSAGES: dict[str, str] = {
     "alarm-disk-unlisted": "{group} uses {disk}, which `devices` of {agent} for {node} omits, so storage fencing does "
     "not fail it over",
     "alarm-disk-missing": "{device} is missing, unreachable or not unique on {node}, so {group} cannot start there",
+    "alarm-disk-reserved": "{disk} has a SCSI reservation but no storage fence device, so a node without a registered "
+    "key cannot write to it",
     "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}",
     "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
@@ -711,7 +713,7 @@ MESSAGES: dict[str, str] = {
     "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. A failover that requires "
     "fencing it will need manual confirmation",
-    "alarm-fence-ineffective": "{agent} may report {node} as fenced without stopping it: {error}",
+    "alarm-fence-ineffective": "{agent} cannot fence {node}: {error}",
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing-awaits-online": "its previous node is not fenced while every node that could take over is in standby",

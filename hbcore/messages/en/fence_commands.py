@@ -143,6 +143,8 @@ MESSAGES: dict[str, str] = {
     "fence-agent-failed": "the agent failed: {error}",
     "fence-wrong-machine": "the device reports that {node} is off, but it is running. Check that the parameters "
     "select the right machine or outlet",
+    "fence-was-wrong": "the device has reported {node} as off while it was running, and has not reported it as on "
+    "since",
     "fence-sbd-timeout": "sbd needs {seconds} s (the disk's msgwait), so fencing would time out. Set the device's "
     "timeout to more than that",
     "fence-sbd-unreadable": "`sbd dump` could not read the disk's msgwait",

@@ -77,6 +77,7 @@ MESSAGES: dict[str, str] = {
     "incident-disk": "{node} cannot write to its disk",
     "incident-disk-full": "the disk of {node} is full",
     "incident-disk-unlisted": "Storage fencing omits a disk of {group}",
+    "incident-disk-reserved": "the shared disk {subject} is still reserved",
     "incident-disk-lock": "{node} has no write access to the shared disk",
     "incident-no-carrier": "{device} has no carrier on {node}",
     "incident-link": "heartbeat link {link} is down at {node}",

@@ -61,6 +61,8 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-hostname-changed": "Run `hostnamectl set-hostname {node}`",
     "remedy-alarm-config-refused": "Correct each error that `hbctl config check` lists, then run `hbctl config apply`",
     "remedy-alarm-ha-cf-invalid": "Correct ha.cf on {node}",
+    "remedy-alarm-disk-reserved": "Add the fence devices again. Or, once no node is frozen, run "
+    "`sg_persist --out --clear --param-rk=KEY {disk}` on a node with its key",
     "remedy-alarm-unit-helper": "Add BindsTo={unit} and After={unit} with `systemctl edit {helper}` on {node}",
     "remedy-alarm-unit-enabled": "Run `systemctl disable {unit}` on {node}",
     "remedy-alarm-unit-ungated": "Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, "

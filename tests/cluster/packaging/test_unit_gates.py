@@ -43,6 +43,12 @@ INSTALL_POOL_SCRIPT = """install -D /dev/stdin /etc/ha.d/resource.d/ZFS <<'EOF'
 case $2 in start) touch /run/$1 ;; stop) rm -f /run/$1 ;; *) [ -e /run/$1 ] && echo running || exit 3 ;; esac
 EOF
 """
+INSTALL_JOB = r"""set -e
+cd /etc/systemd/system
+printf '[Unit]\nRequisite=db.service\n[Service]\nType=oneshot\nExecStart=true\n' >job.service
+printf '[Timer]\nOnCalendar=yearly\n' >job.timer
+systemctl start job.timer
+"""
 FILESYSTEM = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv/db::fstype=tmpfs"
 MOUNT = "mount -t tmpfs tmpfs /srv/db"
 EMERGENCY_PERMIT = "install -D /dev/null /run/hbcore/permits/db.service"  # docs/reference/systemd.md
@@ -162,6 +168,9 @@ def test_gate_follows_the_configuration(servers: list[Container]) -> None:
     node1.run("sed -i s,/srv/db,/srv/new, /etc/ha.d/haresources && hbctl config apply /etc/ha.d --yes")
     node1.run("hbctl resource enable app --yes")
     node1.run("systemctl is-active db && mountpoint /srv/new")
+    node1.run("systemctl disable wrapper")
+    assert "unit-left-pulled-in" in node1.execute("hbctl group remove main --yes --json").stdout
+    node2.run("systemctl disable wrapper")
     node1.run("hbctl group remove main --yes")
     until(lambda: not any(map(has_gate, servers)), TIMEOUT_S, 0.5)
     assert all(map(try_start, servers))
@@ -233,9 +242,23 @@ def test_refused_unit_does_not_mount_its_disk_on_a_standby(servers: list[Contain
     assert not node2.path("/var/db-started").exists()
     assert try_start(node1)
     node1.run("hbctl maintenance off --yes && hbctl group move main node2 --yes")
-    if mount == FILESYSTEM:
-        node1.run("systemctl stop hbcored && hbctl system remove-gates --yes")
-        node1.run("systemctl restart wrapper && ! mountpoint /srv/db")
+    node1.run("systemctl stop hbcored && hbctl system remove-gates --yes")
+    node1.run("systemctl restart wrapper && ! mountpoint /srv/db")
+
+
+@pytest.mark.slow
+def test_unordered_job_and_removal_of_a_required_mount_are_refused(servers: list[Container]) -> None:
+    node1, node2 = servers
+    for server in servers:
+        server.run(REQUIRE_MOUNT)
+        server.run("systemctl disable wrapper")
+    node2.run(INSTALL_JOB)
+    add = f"hbctl group add {VIP} systemd:srv-db.mount systemd:db --name main --yes --json"
+    assert "unit-job-unordered" in node1.execute(add).stdout
+    node2.run("sed -i 's/^Requisite=.*/&\\nAfter=db.service/' /etc/systemd/system/job.service; systemctl daemon-reload")
+    add_group(servers, "systemd:srv-db.mount systemd:db")
+    node1.run("hbctl resource disable db --yes")
+    assert "unit-left-pulled-in" in node1.execute("hbctl resource remove srv-db.mount --yes --json").stdout
 
 
 @pytest.mark.slow
@@ -243,6 +266,7 @@ def test_systemctl_reload_commits_an_edit_or_fails_if_it_would_stop_the_database
     add_group(servers, "systemd:db")
     database = servers[0].run("systemctl show -P MainPID db")
     for server in servers:
+        server.run("systemctl disable wrapper")
         server.run("sed -i 's/systemd:db/& systemd:app/' /etc/ha.d/haresources && systemctl reload hbcored")
     until(lambda: servers[0].execute("systemctl is-active app").returncode == 0, TIMEOUT_S, 0.5)
     until(lambda: all(server.status()["groups"][0]["state"] == "started" for server in servers), TIMEOUT_S, 0.5)

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from collections.abc import Coroutine
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -81,6 +83,15 @@ async def test_fencing_asks_powers_off_checks_status_and_powers_on(bin: Path) ->
     assert await run_fence(FenceDevice("node1", "fence_a", (("ip", "10.0.0.11"),))) == FenceFinished("node1", 7)
     assert read_actions(bin) == "status off status on"  # although the first answer was "off"
     assert (bin / "fence_a.given").read_text() == "nodename=node1\nip=10.0.0.11\n"
+
+
+@pytest.mark.parametrize(("was_on", "actions"), [(False, "status off status"), (True, "status off status on")])
+async def test_virtual_machine_that_was_reported_off_is_not_resumed(bin: Path, was_on: bool, actions: str) -> None:
+    write_agent(bin, "fence_virsh", query='[ -e "$0.on" ] && exit 0', off='rm -f "$0.on"')
+    if was_on:
+        (bin / "fence_virsh.on").touch()
+    assert await run_fence(FenceDevice("node1", "fence_virsh")) == FenceFinished("node1", 7)
+    assert read_actions(bin, "fence_virsh") == actions
 
 
 async def test_device_that_reports_power_on_fails_and_the_next_is_tried(bin: Path) -> None:
@@ -343,6 +354,46 @@ async def test_failed_test_reveals_a_device_that_reports_a_running_node_as_off(
         await async_until(lambda: fencer.verified)
         watcher.cancel()
     assert [result.is_wrong_machine for result in fencer.results.values()] == [True, False]
+
+
+async def test_device_that_has_reported_a_running_node_as_off_is_no_proof_until_it_reports_on(
+    bin: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
+    monkeypatch.setattr(fencing, "OFF_RECHECK_DELAY_S", 0.0)
+    write_agent(bin, query='[ -e "$0.on" ] && exit 0', off='rm -f "$0.on"')
+    device = FenceDevice("node1", "fence_a")
+    results: asyncio.Queue[FenceFinished] = asyncio.Queue()
+    running = {"node1"}
+
+    def step(*events: Event) -> None:
+        (event,) = events
+        if isinstance(event, FenceFinished):
+            results.put_nowait(event)
+        else:
+            fencer.permit(PermitFence("node1"))
+
+    async def fence(*, status_only: bool = False) -> str:
+        fencer.fence(replace(REQUEST, status_only=status_only))
+        return (await results.get()).error
+
+    async with asyncio.TaskGroup() as tasks:
+
+        def spawn(job: Coroutine[Any, Any, None]) -> None:
+            tasks.create_task(job)
+
+        fencer = fencing.Fencer((device,), step, spawn)
+        watcher = tasks.create_task(fencer.watch(running.__contains__))
+        await async_until(lambda: fencer.verified)
+        running.clear()  # a check after the node's loss must not restore the trust
+        fencer.on_tested(has_passed=False)
+        await async_until(lambda: fencer.verified)
+        watcher.cancel()
+        assert await fence()
+        assert await fence(status_only=True)
+        assert "off" not in read_actions(bin)
+        (bin / "fence_a.on").touch()
+        assert not await fence()
 
 
 async def test_node_need_not_reach_its_own_device(bin: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
-from hbcore.admin.check import readiness
 from hbcore.admin.check.readiness import check_disks
-from hbcore.admin.doctor.collect import convert_problems
 from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import shared_disks
 from hbcore.daemon.monitors.shared_disks import is_offline, iter_required_disks, watch_disks
-from hbcore.host.storage.block_devices import is_claimable
 
 HARESOURCES = b"""node1 10.0.0.1 Filesystem::/dev/null::/a::ext4 nginx Filesystem::/dev/absent::/b::ext4
 node1 10.0.0.2 LVM::data Filesystem::/dev/data/db::/c::ext4 ocf:heartbeat:LVM-activate::vgname=logs
@@ -64,35 +59,3 @@ async def test_link_that_returns_at_once_is_not_reported(tmp_path: Path, monkeyp
     asyncio.get_running_loop().call_soon((tmp_path / "back").touch)
     missing = await anext(watch_disks(list(iter_required_disks(config.groups, "node2"))))
     assert [disk.name for disk in missing] == [f"{tmp_path}/gone"]
-
-
-@pytest.mark.parametrize(
-    ("disk", "multipathd", "options", "is_reported"),
-    [
-        ("sdb", "installed", "", True),
-        ("sdb", "masked", "", False),
-        ("sdb", "absent", "", False),
-        ("sdb", "installed", "disk_claim: off", False),
-        ("vdb", "installed", "", False),
-        ("dm-0", "installed", "", False),
-    ],
-)
-def test_claim_that_multipathd_prevents_is_reported(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disk: str, multipathd: str, options: str, is_reported: bool
-) -> None:
-    if multipathd != "absent":
-        (tmp_path / "sbin").mkdir()
-        (tmp_path / "sbin/multipathd").touch()
-    if multipathd == "masked":
-        (tmp_path / "etc/systemd/system").mkdir(parents=True)
-        (tmp_path / "etc/systemd/system/multipathd.service").symlink_to(os.devnull)
-    monkeypatch.setattr(readiness, "resolve_device", lambda name: SimpleNamespace(sysfs_dir=tmp_path / disk))
-    files = {
-        "ha.cf": "bcast eth0\nnode node1 node2\n",
-        "haresources": f"node1 10.0.0.1 Filesystem::/dev/{disk}::/a::ext4\n",
-        "hbcore.yaml": f"schema: 1\ngroups: {{10.0.0.1: {{{options}}}}}\n",
-    }
-    config = parse_draft({name: text.encode() for name, text in files.items()})
-    problems = convert_problems(tmp_path, readiness.check_claims(config.groups, "node2", tmp_path))
-    assert [problem.code for problem in problems] == ["disk-claim-multipathd"] * is_reported
-    assert is_claimable(tmp_path / disk, tmp_path) == (disk == "vdb" or multipathd != "installed")

@@ -18,8 +18,7 @@ from tests.support.cluster.shared_disk import SharedDisk
     [
         ("sdb", "", True),
         ("nvme0n1/nvme0n1p1", "nvme0n1/nvme0n1p1/partition", True),
-        ("vdb", "sbin/multipathd", True),
-        ("sdb", "sbin/multipathd", False),
+        ("vdb", "run/udev/data/b8:0", True),
         ("sdb/sdb1", "sdb/sdb1/partition sdb/holders/dm-0", False),
         ("sdb/sdb1", "sdb/sdb1/partition sdb/sdb1/holders/drbd0", False),
         ("dm-0", "", False),
@@ -32,6 +31,23 @@ def test_only_a_plain_disk_is_claimable(tmp_path: Path, device: str, files: str,
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
     assert block_devices.is_claimable(tmp_path / device, tmp_path) is expected
+
+
+@pytest.mark.parametrize(
+    ("record", "expected"),
+    [
+        ("E:DM_MULTIPATH_DEVICE_PATH=0", True),
+        ("E:ID_BUS=scsi", True),
+        ("E:DM_MULTIPATH_DEVICE_PATH=1", False),
+        ("", False),
+    ],
+)
+def test_disk_is_claimable_once_multipath_has_declined_it(tmp_path: Path, record: str, expected: bool) -> None:
+    files = {"sbin/multipathd": "", "sdb/dev": "8:16\n", "sdb/sdb1/partition": "1\n", "run/udev/data/b8:16": record}
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert block_devices.is_claimable(tmp_path / "sdb/sdb1", tmp_path) is expected
 
 
 async def try_claim(device: BlockDevice) -> ClaimResult:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from hbcore.admin.change import cib
 from hbcore.api.requests.config import ListSettings, ShowConfig
 from hbcore.api.requests.constraint import ListConstraints
 from hbcore.api.schema.changes import DraftResult
@@ -128,6 +129,16 @@ def test_resource_becomes_a_clone_and_a_single_resource_again(
     assert len(c.locate("db")) == len(c.locate("web")) == 1 and not c.find("clone")
     assert c.find("primitive[@id='db']//nvpair[@name='resource-stickiness']") and c.find("rsc_order[@first='db']")
     assert c.is_unchanged_by("group edit db-clone --clone no")
+
+
+def test_unit_that_starts_at_boot_is_refused_unless_it_is_cloned(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    c = FileCluster(tmp_path, monkeypatch)
+    monkeypatch.setattr(cib, "is_enabled_at_boot", lambda unit: unit == "systemd-timedated.service")
+    assert c.refuse("group add systemd:systemd-timedated") == "pcmk-unit-enabled"
+    c.change("group add systemd:systemd-timedated --name clock --clone yes")
+    assert c.refuse("group edit clock --clone no") == "pcmk-unit-enabled"
 
 
 def test_new_clones_and_their_operations(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -109,9 +109,10 @@ def test_fstab_entry_of_an_exclusive_group_is_neither_checked_nor_mounted() -> N
     fstab = "/dev/sda1 / ext4 defaults 0 1\nUUID=12-ab /srv/my\\040db/ ext4 noauto 0 2\n"
     fsck = r"systemd-fsck@dev-disk-by\x2duuid-12\x2dab.service"
     mount = r"srv-my\x20db.mount"
-    assert plan_mount_gates([make_group(make_mount("/srv/my db"))], fstab).keys() == {fsck, mount}
+    automount = r"srv-my\x20db.automount"
+    assert plan_mount_gates([make_group(make_mount("/srv/my db"))], fstab).keys() == {fsck, mount, automount}
     assert plan_mount_gates([make_group(Resource(mount, "systemd", mount))], fstab).keys() == {fsck}
-    assert plan_mount_gates([make_group(make_mount("/srv/my db"), DATABASE)], "").keys() == {mount}
+    assert plan_mount_gates([make_group(make_mount("/srv/my db"), DATABASE)], "").keys() == {mount, automount}
     assert not plan_mount_gates([make_group(make_mount("/srv/my db"), exclusive=False)], fstab)
 
 
@@ -124,12 +125,12 @@ def test_mount_gates_follow_a_symbolic_link(tmp_path: Path) -> None:
     link = tmp_path / "data"
     link.symlink_to("/srv/pg")
     gates = plan_mount_gates([make_group(make_mount(str(link)))], f"/dev/sdb {link} ext4 defaults 0 2")
-    assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
+    assert gates.keys() == {"srv-pg.mount", "srv-pg.automount", "systemd-fsck@dev-sdb.service"}
 
 
 def test_mount_gates_ignore_repeated_slashes() -> None:
     gates = plan_mount_gates([make_group(make_mount("//srv//pg/"))], "/dev/sdb /srv/pg ext4 defaults 0 2")
-    assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
+    assert gates.keys() == {"srv-pg.mount", "srv-pg.automount", "systemd-fsck@dev-sdb.service"}
 
 
 def test_mount_gates_follow_no_link_that_another_user_can_replace(tmp_path: Path) -> None:
@@ -142,7 +143,7 @@ def test_mount_gates_follow_no_link_that_another_user_can_replace(tmp_path: Path
     ]
     fstab = f"/dev/sdc /srv/other ext4 defaults 0 2\n/dev/sdd {shared}/local ext4 defaults 0 2\n"
     gates = plan_mount_gates(groups, fstab)
-    assert len(gates) == 2
+    assert len(gates) == 4
 
     (shared / "data").rmdir()
     (shared / "data").symlink_to("/srv/other")
