@@ -51,9 +51,9 @@ async def test_history_steps_through_events_and_returns_to_live(size: tuple[int,
         start = record_incident(tui)
         await tui.press("left_square_bracket")
         await tui.shows("HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 600)), "it is mended")
-        assert "heard one-way" not in tui.text and "via node1" not in tui.text
+        assert "reports one-way" not in tui.text and "via node1" not in tui.text
         await tui.press("left_square_bracket", "left_square_bracket")  # faster than the repaint
-        await tui.shows(time.strftime("%H:%M:%S", time.localtime(start)), "is heard one-way on every link")
+        await tui.shows(time.strftime("%H:%M:%S", time.localtime(start)), "reports one-way")
         assert "it is mended" not in tui.text, "later events must be hidden"
         await tui.press("left_square_bracket")
         await tui.shows("No history was recorded")
@@ -63,7 +63,7 @@ async def test_history_steps_through_events_and_returns_to_live(size: tuple[int,
         await tui.shows("via node1")
         assert "HISTORY" not in tui.text
         await tui.press("left_curly_bracket")
-        await tui.shows("HISTORY", "is heard one-way on every link")
+        await tui.shows("HISTORY", "reports one-way")
         await tui.press("right_curly_bracket")
         await tui.shows("via node1")
 
@@ -74,9 +74,7 @@ async def test_palette_jumps_to_a_typed_time() -> None:
         await tui.press("colon", *time.strftime("%Y%m%dT%H%M%S", time.localtime(start + 30)))
         await tui.shows("show the cluster at that time")
         await tui.press("enter")
-        await tui.shows(
-            "HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 30)), "is heard one-way on every link"
-        )
+        await tui.shows("HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 30)), "reports one-way")
         await tui.press("colon", "9", "9", "d")
         await tui.shows("show the cluster at that time")
         await tui.press("enter")
