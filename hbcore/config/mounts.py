@@ -15,6 +15,7 @@ from msgspec import Struct
 from hbcore.model.config import GroupDef, Resource, is_network_share
 
 FSTAB = Path("/etc/fstab")
+DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 SHARE_PORTS = {"nfs": 2049, "nfs4": 2049, "cifs": 445, "smb3": 445}  # by file system type
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
@@ -110,6 +111,11 @@ def get_volume_group(resource: Resource) -> str:
     return resource.parameters.get(parameter, "").removeprefix("/dev/")
 
 
+def get_pool(resource: Resource) -> str:
+    """Return the ZFS pool that the resource imports, or ""."""
+    return resource.parameters.get("pool", "") if resource.base_kind == ZFS_AGENT else ""
+
+
 def is_bind_mount(resource: Resource) -> bool:
     return not {"bind", "rbind"}.isdisjoint(resource.mount_options)
 
@@ -145,6 +151,11 @@ def is_writable_local_mount(resource: Resource) -> bool:
     """True for a file system that two nodes would corrupt by mounting it at the same time."""
     _, _, fstype = resource.filesystem or ("", "", "")
     return mounts_block_device(resource) and fstype not in CLUSTER_FILE_SYSTEMS and not is_read_only_mount(resource)
+
+
+def is_writable_share(resource: Resource) -> bool:
+    device, _, _ = resource.filesystem or ("", "", "")
+    return is_network_share(device) and not is_read_only_mount(resource)
 
 
 def is_read_only_mount(resource: Resource) -> bool:

@@ -182,7 +182,7 @@ def _add_fence_device_alarms(state: EngineState, inputs: StatusInputs, alarm: Ra
             continue
         has_fallback = has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
         code = "alarm-fence-redundancy" if has_fallback else "alarm-fence-device"
-        if result.is_wrong_machine:  # a fallback would never be tried
+        if result.is_wrong_machine:  # it does respond, so the other texts would be wrong
             code = "alarm-fence-ineffective"
         alarm(code, f"{device.agent} {device.node}", node=device.node, agent=device.agent, error=result.error)
 
@@ -207,6 +207,8 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
     for unlisted in {disk.group.name: disk for disk in reversed(inputs.unlisted_disks)}.values():
         args = {"disk": unlisted.disk, "agent": unlisted.device.agent, "node": unlisted.device.node}
         alarm("alarm-disk-unlisted", unlisted.group.name, group=unlisted.group.display_name, **args)
+    for path in inputs.reserved_disks:
+        alarm("alarm-disk-reserved", path, disk=path)
     for disk in inputs.missing_disks:
         args = {"group": disk.group.display_name, "device": disk.name, "node": state.node_name}
         alarm("alarm-disk-missing", disk.group.name, **args)
@@ -323,6 +325,9 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     _add_slow_start_alarm(state, group, now_ns, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm("alarm-carrier", name, group.network_lost_ns, group=display_name, node=state.node_name, device=devices)
+    # Such a start never ends by itself, and the network problem alone is only a warning.
+    if group.phase is GroupPhase.STARTING and eligibility.awaits_network(group):
+        alarm("alarm-network-awaited", name, group.network_lost_ns, group=display_name, node=state.node_name)
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns and state.config.presumes_stop(group.definition):
         alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")

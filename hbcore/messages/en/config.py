@@ -344,6 +344,8 @@ AUTHKEYS = {
     "key {id}",
     "key-crc-network": "key {id} uses crc, so any host on the network can forge heartbeats and command the cluster: "
     "run `hbctl cluster rotate-key`",
+    "key-guessable": "key {id} is so short that a host on the network could guess it, and command the cluster: run "
+    "`hbctl cluster rotate-key`",
     "key-weak": "key {id} ({method}) has only {bits} bits; with fewer than {min_bits}, heartbeats could be forged: "
     "run `hbctl cluster rotate-key` to install a strong key on all nodes",
 }
@@ -666,20 +668,27 @@ HOST_CHECKS = {
     "nfs",
     "agent-validation-unchecked": "not checked: the parameters of {resource}, because its validate-all did not finish",
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
-    "disk-claim-multipathd": "multipathd, a default on Ubuntu, turns off the claim on {device}, so a standby could "
-    "mount it by mistake. If this node has no multipath disk, run: "
-    "systemctl mask --now multipathd.service multipathd.socket",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
     "mount-point-link": "another user can replace a symbolic link in {directory}, so nothing is mounted through it: "
     "use the real path, {target}",
+    "disk-automount": "{directory} is an automount point, so any access would mount the disk on a standby: stop and "
+    "remove its automount unit, or its entry in /etc/fstab",
+    "disk-link-unwatched": "{device} is a link outside /dev, so a standby could mount its disk unnoticed: use a path "
+    "in /dev/disk/by-id",
+    "disk-overlap": "{device} shares data with {other}, which another group mounts, so two nodes could write to it: "
+    "use each disk in one group",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: remove that line",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",
     "database-without-storage": "{resource} has no storage, so a move would leave its data behind: put a Filesystem "
     "before it. If it replicates its data or needs none, set `local_data: accept` (`--local-data accept`)",
+    "share-not-exclusive": "{group} is not exclusive, so a node that loses the share of {resource} could write to it "
+    "after a failover: mount it with `ro`, or set `exclusive: true`. If that does no harm, set `exclusive: false`",
     "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "
     "group's disk there. If that is intended, set `local_data: accept` (`--local-data accept`)",
+    "database-location-unknown": "{program} did not say where {resource} keeps its data: make sure that this is on the "
+    "group's disk, or it would stay behind at a move",
     "disk-volume-unmanaged": "no resource activates the logical volume {device}, so a standby would use its old layout "
     "after lvextend or pvmove: put ocf:heartbeat:LVM-activate before it, or set `disk_claim: off` if each node has its "
     "own volume",

@@ -53,7 +53,19 @@ def test_resource_is_refused_if_a_process_would_have_its_password(
         ("/bin/client -u monitor -pCANARY ping", True),
         ("/bin/mysqladmin -pCANARY ping", True),
         ("/bin/curl https://me:CANARY@localhost/", True),
+        ("/bin/client --password CANARY", True),
+        ("/bin/sh -c 'client --api-key CANARY ping'", True),
+        ("/bin/curl -fsu me:CANARY https://localhost/", True),
+        ("/bin/curl --user me:CANARY https://localhost/", True),
+        ("/bin/curl -H 'Authorization: Bearer CANARY' https://localhost/", True),
+        ("/bin/redis-cli -h localhost -a CANARY ping", True),
         ("/bin/client --password-file=/etc/client", False),
+        ("/bin/client --password-file /etc/client --token /etc/token --no-password db", False),
+        ("/bin/client --password --quiet", False),
+        ("/bin/sh -c 'client --password $PW'", False),
+        ("/bin/curl --negotiate -u : https://localhost/", False),
+        ("/bin/curl -u me https://localhost:8443/", False),
+        ("/bin/docker exec -u www:www web curl http://localhost/", False),
         ("/bin/sudo -u postgres pg_isready -p5432", False),
         ("/bin/ss -u -plnt", False),
         ("/bin/sh -c 'MYSQL_PWD=$(cat /etc/client) mysqladmin ping'", False),
@@ -82,11 +94,24 @@ def test_path_of_a_secret_is_no_leak_to_a_witness() -> None:
 
 
 @pytest.mark.parametrize(("links", "count"), [("serial /dev/ttyS0", 0), ("serial /dev/ttyS0\nbcast eth0", 1)])
-@pytest.mark.parametrize("keys", ["1 crc", f"1 sha256 {'a' * 64}\n2 crc"])
-def test_crc_is_refused_on_a_network_even_if_another_key_signs(links: str, count: int, keys: str) -> None:
+@pytest.mark.parametrize(
+    ("keys", "codes"),
+    [
+        ("1 crc", ["key-crc-network"]),
+        (f"1 sha256 {'a' * 64}\n2 crc", ["key-crc-network"]),
+        (f"1 sha256 {'a' * 64}\n2 sha1 HI!", ["key-guessable"]),
+        ("1 sha1 verystrongsecretkey", ["key-guessable"]),
+        ("1 sha1 0576e27920f46d9", ["key-guessable"]),
+        ("1 sha1 0576e27920f46d92", []),
+        ("1 sha1 k7w2mzq9x4vbt8rjn3dhg5", []),
+    ],
+)
+def test_forgeable_key_is_refused_on_a_network_even_if_another_signs(
+    links: str, count: int, keys: str, codes: list[str]
+) -> None:
     config = load(ha_cf=f"node n1 n2\n{links}\n")
-    problems = credentials.find_unsigned_links(config, authkeys.parse(f"auth 1\n{keys}\n")[0])
-    assert [problem.code for problem in problems if problem.is_refusal] == ["key-crc-network"] * count
+    problems = credentials.find_forgeable_keys(config, authkeys.parse(f"auth 1\n{keys}\n")[0])
+    assert [problem.code for problem in problems if problem.is_refusal] == codes * count
 
 
 @pytest.mark.parametrize(

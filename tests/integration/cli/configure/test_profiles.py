@@ -76,7 +76,10 @@ def test_new_version_gets_its_own_check(place: Path) -> None:
     assert check is not None and "17/shop" in check.target
 
 
-@pytest.mark.parametrize(("resources", "is_exclusive"), [("systemd:caddy", False), ("systemd:caddy promote", True)])
+@pytest.mark.parametrize(
+    ("resources", "is_exclusive"),
+    [("systemd:caddy", False), ("systemd:caddy promote", True), ("Filesystem::nas:/a::/a::nfs systemd:caddy", True)],
+)
 def test_profile_says_that_a_service_may_run_twice(place: Path, resources: str, is_exclusive: bool) -> None:
     hbctl(place, f"group add {IP} {resources}")
     assert read_group(place).exclusive is is_exclusive
@@ -109,6 +112,14 @@ def test_heartbeats_files_with_a_replicated_database_stay_valid_and_editable(pla
     hbctl(place, f"group edit {IP} --name galera --prefer node2")
 
 
+def test_heartbeats_files_with_a_writable_share_keep_their_meaning_and_get_a_warning(place: Path) -> None:
+    (place / "haresources").write_text(f"node1 {IP} Filesystem::nas:/a::/a::nfs\n")
+    for option, count in (("--name web", 1), ("--exclusive false", 0)):
+        hbctl(place, f"group edit {IP} {option}")
+        assert [problem.code for problem in load_config(place).problems].count("share-not-exclusive") == count
+        assert not read_group(place).exclusive
+
+
 @pytest.mark.parametrize(("mount_point", "is_refused"), [("/srv", False), ("/srv/my", True), ("/var/lib/mysql", True)])
 def test_database_is_asked_where_its_data_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mount_point: str, is_refused: bool
@@ -118,6 +129,11 @@ def test_database_is_asked_where_its_data_is(
     config = parse_valid("", "", f"node1 {IP} Filesystem::/dev/sdq1::{mount_point}::ext4 systemd:mariadb\n")
     assert bool(databases.find_problems(config, "node1", None)) is is_refused
     assert not databases.find_problems(config, "node1", config), "it must not block an unrelated change"
+
+
+def test_database_that_cannot_be_asked_is_shown_as_unverified() -> None:
+    config = parse_valid("", "", f"node1 {IP} {DISK} systemd:postgresql@15-absent\n")
+    assert [problem.code for problem in databases.find_problems(config, "node1", None)] == ["database-location-unknown"]
 
 
 def test_drbd_device_that_a_script_promotes_is_refused_unless_stale_data_is_allowed(place: Path) -> None:
