@@ -47,7 +47,7 @@ SETTLE_TIME_S = 3.0  # keep sampling this long after a change, to catch its cons
 WRITE_RETRY_DELAY_S = 60.0
 SYNC_DELAY_S = 3.0  # after the last change, so that urgent writes get the disk first
 READ_TIMEOUT_S = 5.0
-ARCHIVE_BATCH_BYTES = 2 << 20  # of segments; queries get their turn between two batches
+ARCHIVE_BATCH_BYTES = 512 << 10  # of segments; queries get their turn between two batches
 _SNAPSHOT_MARKER = b'"snapshot":{'
 
 
@@ -80,6 +80,7 @@ class HistoryStore:
         self._segment_bytes = self._max_segment_bytes = 0  # current size and limit of this segment
         self._unsynced = False
         self._archive_at = float("inf")  # monotonic seconds
+        self._is_batch_queued = False
         self._is_stopped = False
 
     def record_event(self, event: ClusterEvent) -> None:
@@ -226,8 +227,11 @@ class HistoryStore:
             return []
 
     def _start_archiving(self) -> None:
-        with contextlib.suppress(RuntimeError):  # the interpreter is exiting
-            self._reader.submit(self._archive_and_prune)
+        """Queue a batch unless one is waiting. Each queues the next, so queries would wait behind ever more of them."""
+        if not self._is_batch_queued:
+            self._is_batch_queued = True
+            with contextlib.suppress(RuntimeError):  # the interpreter is exiting
+                self._reader.submit(self._archive_and_prune)
 
     # -- Called in background threads ----------------------------------------------------------------------------------
 
@@ -286,6 +290,7 @@ class HistoryStore:
 
     def _archive_and_prune(self) -> None:
         """Archive a batch of closed segments. Once none is left, delete what has expired or exceeds its quota."""
+        self._is_batch_queued = False
         if self._is_stopped:
             return
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from pathlib import Path
 
 import pytest
@@ -156,6 +157,16 @@ async def test_history_is_served_and_bounded_while_the_archives_cannot_be_writte
     c.archive()
     report, _ = await read_report(c, c.now - 2 * HOUR)
     assert len(report.outages) == 1 and report.gaps == [Period(c.now - 2 * HOUR, c.now - HOUR)]
+
+
+def test_query_waits_behind_at_most_one_batch_that_is_still_to_be_archived(c: StoredCluster) -> None:
+    history, disk = c.stores[NODE1], threading.Event()
+    history._reader.submit(disk.wait, 60)
+    for _ in range(10):
+        history._start_archiving()
+    queued = history._reader._work_queue.qsize()
+    disk.set()
+    assert queued <= 2, "the stalled job, and one batch"
 
 
 async def test_segment_that_grows_after_a_hot_restart_is_archived_again(c: StoredCluster) -> None:
