@@ -27,6 +27,7 @@ from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage import migration_files
+from hbcore.host.storage.atomic_file import StateFileError
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Problem
@@ -218,11 +219,13 @@ def _check_no_migration(request: ChangeRequest, context: AdminContext) -> None:
 
 @contextlib.contextmanager
 def _convert_os_errors() -> Iterator[None]:
-    """Report a failed system call like any other refusal, so that handlers need not catch OSError."""
+    """Report a failed system call or an undecodable file like any other refusal, so that handlers need not."""
     try:
         yield
     except OSError as error:
         raise ControlError.from_os_error(error) from None
+    except StateFileError as error:
+        raise ControlError(error.code, **error.details) from None
 
 
 RequestT = TypeVar("RequestT", bound=AdminRequest)

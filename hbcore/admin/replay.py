@@ -19,16 +19,20 @@ from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
 from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.history.recording_format import (
+    DecisionStep,
+    EffectSummary,
     InvalidRecordingError,
     RecordedStep,
     RecordingHeader,
     has_header,
+    read_decisions,
     read_recording,
+    summarize,
 )
 from hbcore.messages import format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
+from hbcore.model.effects import Effect, RunOperation
 from hbcore.paths import get_state_dir
 
 MAX_TEXT_CHARS = 2000  # limits raw text, such as exceptions and effects without a message
@@ -74,7 +78,26 @@ def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
             _replay_step(engine, header, step, result, since)
     except Exception as error:  # an untrusted recording can make any part of the engine fail
         result.error = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
+    if result.error or (result.differing and header.release != __version__):
+        result.recorded = []
+        try:
+            for recorded in read_decisions(path):
+                result.recorded += _describe_step(header, recorded, {}, since)
+        except InvalidRecordingError as error:
+            result.error = str(error)[:MAX_TEXT_CHARS]
     return result
+
+
+def _describe_step(
+    header: RecordingHeader, step: DecisionStep, names: Mapping[str, str], since: float
+) -> list[ReplayDecision]:
+    at = (step.at_ns + header.wall_ns) / SECOND
+    if at < since:
+        return []
+    texts = list(_iter_decisions(header.node, names, step.effects))
+    if step.failure:
+        texts.append(("replay-failure", format_message("replay-failure", error=step.failure)))
+    return [ReplayDecision(at, code, text) for code, text in texts]
 
 
 def _replay_step(
@@ -92,12 +115,7 @@ def _replay_step(
     result.steps += 1
     node = header.node
     names = engine.state.config.display_names
-    if at >= since:
-        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(node, names, effects)]
-        if failure:
-            result.decisions.append(
-                ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
-            )
+    result.decisions += _describe_step(header, DecisionStep(step.at_ns, summarize(effects), failure), names, since)
     if failure == step.failure and list(step.effects) in (list(effects), _omit_due_times(effects)):
         return
     result.differing += 1
@@ -121,27 +139,23 @@ def _omit_due_times(effects: Sequence[Effect]) -> list[Effect]:
 
 
 def _iter_decisions(
-    node: str, display_names: Mapping[str, str], effects: Sequence[Effect]
+    node: str, display_names: Mapping[str, str], effects: Sequence[EffectSummary]
 ) -> Iterator[tuple[str, str]]:
     """Yield (code, text) for each log event, resource start or stop, fencing action and shutdown.
 
     Routine effects, such as reports, probes and state writes, are skipped. Log events come first because they explain
     the actions.
     """
-    for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
+    for effect in sorted(effects, key=lambda item: item.type != "log-event"):
         match effect:
-            case LogEvent(code, args):
+            case EffectSummary("log-event", code, args):
                 yield code, _format_event(node, code, name_groups(code, args, display_names))
-            case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
-                yield (
-                    f"replay-{operation}",
-                    format_message(
-                        f"replay-{operation}", group=display_names.get(group, group), resource=resource.name
-                    ),
-                )
-            case FenceNode(name, status_only=False):
-                yield "replay-fence", format_message("replay-fence", node=name)
-            case Shutdown():
+            case EffectSummary("run-operation", group=group, operation="start" | "stop" as operation):
+                code = f"replay-{operation}"
+                yield code, format_message(code, group=display_names.get(group, group), resource=effect.resource_name)
+            case EffectSummary("fence-node", status_only=False):
+                yield "replay-fence", format_message("replay-fence", node=effect.node)
+            case EffectSummary("shutdown"):
                 yield "replay-shutdown", format_message("replay-shutdown")
             case _:
                 pass
@@ -156,6 +170,9 @@ def _format_event(node: str, code: str, args: dict[str, str]) -> str:
 def _format_effects(node: str, display_names: Mapping[str, str], effects: Sequence[Effect]) -> list[str]:
     """Return a message for each effect, or its repr if it has none."""
     return [
-        next((text for _, text in _iter_decisions(node, display_names, [effect])), repr(effect)[:MAX_TEXT_CHARS])
+        next(
+            (text for _, text in _iter_decisions(node, display_names, summarize([effect]))),
+            repr(effect)[:MAX_TEXT_CHARS],
+        )
         for effect in effects
     ]

@@ -18,7 +18,7 @@ from hbcore.admin.change import commit_checks, ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import unicast
 from hbcore.api.client.public import ControlError
-from hbcore.api.errors import describe_write_error
+from hbcore.api.errors import describe_write_error, make_message
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
@@ -30,6 +30,7 @@ from hbcore.api.schema.replication import (
 )
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import config_versions
+from hbcore.host.storage.atomic_file import StateFileError
 from hbcore.host.storage.config_versions import (
     SHARED_FILES,
     VersionStore,
@@ -52,6 +53,8 @@ def main() -> int:
         _write_reply({"error": error.message})
     except OSError as error:
         _write_reply({"error": describe_write_error(error)})
+    except StateFileError as error:
+        _write_reply({"error": make_message(error.code, **error.details)})
     return 0
 
 

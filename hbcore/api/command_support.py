@@ -141,21 +141,6 @@ COMMAND_SUPPORT = {
     "replay": BOTH,
 }
 
-# The commands that docs/reference/stability.md promises to keep. All others are provisional, and their help says so.
-# From version 1.0 on, a command can be added here but not removed.
-STABLE_COMMANDS = (
-    "status", "events", "health", "metrics", "version", "standby", "online", "takeover", "maintenance",
-    "cluster start", "cluster stop",
-    "node list", "node show", "node fence",
-    "group list", "group show", "group start", "group stop", "group restart", "group move", "group unpin",
-    "group cleanup",
-    "resource list", "resource show", "resource restart", "resource cleanup",
-    "fence confirm",
-    "config check", "config apply", "config set",
-    # Files that outlive an upgrade call these: hbcored's unit, DRBD's configuration and authorized_keys.
-    "system reload", "drbd fence-peer", "stdio",
-)  # fmt: skip
-
 # The command of each `Action.verb`.
 VERB_COMMANDS = {
     "standby": "standby",

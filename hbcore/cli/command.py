@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from hbcore.api.command_support import STABLE_COMMANDS, describe_restriction
+from hbcore.api.command_support import describe_restriction
 from hbcore.duration import parse_duration_ns
 from hbcore.messages import CATALOG, format_message
 from hbcore.messages.time_format import format_duration_option
@@ -284,11 +284,8 @@ class HbctlCommand(TranslatedHelp, click.Command):
 
         options = [param for param in self.params if type(param) is HbctlOption]
         description = self.help or ""
-        if not isinstance(self, click.Group):
-            if restriction := describe_restriction(self.path):
-                description += f"\n\n{restriction.text}"
-            if self.path not in STABLE_COMMANDS:
-                description += f"\n\n{format_message('command-provisional')}"
+        if not isinstance(self, click.Group) and (restriction := describe_restriction(self.path)):
+            description += f"\n\n{restriction.text}"
         return HelpPage(
             usage=" ".join(["hbctl", *self.path.split(), *self.collect_usage_pieces(ctx)]),
             description=description,

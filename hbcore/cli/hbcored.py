@@ -121,11 +121,13 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     node = (options.node or os.uname().nodename).lower()
     store = VersionStore(options.config)
     version = _read_committed(store)
-    damaged = store.find_damaged_number() if version is not None and version.is_stored else 0
+    damaged = store.find_damaged_number() if version is not None else 0
     if damaged and not joining:
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
+    if damaged:
+        print(format_message("version-set-aside", path=store.get_path(damaged)), file=sys.stderr)
     committed = members.select_committed(store, version) if version is not None and version.is_stored else {}
     checked = run_preflight(options.config, node, joining=joining, committed=committed)
     if version and (note := members.explain_ignored_edits(store, version, committed, is_valid=bool(checked.config))):
@@ -172,7 +174,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
 
 def _read_committed(store: VersionStore) -> StoredVersion | None:
     """Return the committed version, or None if none is stored and the files cannot be read."""
-    with contextlib.suppress(atomic_file.StateFileError, OSError):
+    with contextlib.suppress(atomic_file.UnreadableFileError, OSError):
         store.complete_pending()
     try:
         return store.read_committed()

@@ -149,8 +149,9 @@ class DaemonLoop:
             handover_files.take(self._runtime / UPTIME_FILE, Uptimes, resumed=hello.resumed) or Uptimes()
         )
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
-        self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
-        stored = node_state.replace_lost_state(stored, config.groups, self._inputs.damaged_files)
+        found = [*([damaged] if damaged else []), *node_state.get_quarantined()]
+        self._inputs.damaged_files = list({file.path: file for file in found}.values())  # hbcored's has the reason
+        stored = node_state.replace_lost_state(stored, config.groups)
         self._records = RecordStore(self._runtime)
         now = clock.now_ns()
         self._engine = Engine(
@@ -173,6 +174,8 @@ class DaemonLoop:
         self._disk_space = DiskSpaceMonitor(self._engine.state)
         self._writable_mounts = WritableMountMonitor(self._engine.state.groups.values, self._runtime / "writable")
         self._last_served = LastServedMonitor(self._engine.state, state_dir)
+        for monitor in (self._split_brains, self._last_served, self._key_holders):
+            self._inputs.damaged_files += monitor.damaged_files
         self._link_diagnoser = LinkDiagnoser(config.links, addresses)
         self._link_monitors = [(peer, PeerLinkMonitor(peer)) for peer in self._engine.state.peers.values()]
         self._realtime_error = ""

@@ -169,7 +169,7 @@ class Engine:
             lease,
             peers,
             {},
-            OverrideSet(overrides),
+            OverrideSet(overrides, is_lost=stored.is_lost),
             ConfigSync(config.digest(), newest=stored.newest_version),
             ConstraintIndex.from_groups(config.groups),
             PulseStatus(initial_ping_sent_ns=dict(snapshot.ping_answered_ns)),
@@ -273,6 +273,7 @@ class Engine:
         """Build an engine that makes the same decisions as the one that produced the checkpoint."""
         engine = cls.__new__(cls)
         engine.state = checkpoint.state
+        engine.state.overrides.is_lost = checkpoint.stored.is_lost
         engine.state.overrides.configure(engine.state.config.groups, ())
         for group in engine.state.groups.values():
             group.lifecycle.log = group.log

@@ -11,6 +11,7 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.operator.overrides import LOST_DIGEST_MASK
 from hbcore.engine.policy import arp_trust, fence_causes, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
@@ -44,6 +45,7 @@ from hbcore.model.events import (
     ReceiveQueueDrained,
     ReplicaChanged,
     ShutdownRequested,
+    StateConfirmed,
     SteadyStateBegan,
     SteadyStateEnded,
     Tick,
@@ -137,6 +139,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
         case VersionDamaged(number):
             state.config_sync.damaged_version = number
             state.note_version(ConfigVersion(number))
+        case StateConfirmed():
+            state.overrides.is_lost = False
         case ProposalChanged(proposal):
             state.config_sync.proposal = proposal
         case AlarmsChanged(flags):
@@ -156,6 +160,8 @@ def compare_with_peers(state: EngineState) -> None:
     """Note newer versions and matching overrides, also in the reports that a new daemon has received from pulse."""
     for peer in state.peers.values():
         state.note_version(peer.report.config_version)
+        # A lost set is complete again once it equals that of an intact peer.
+        state.overrides.is_lost &= peer.report.overrides_digest != state.overrides.digest() ^ LOST_DIGEST_MASK
         peer.has_matched_overrides |= peer.report.overrides_digest == state.overrides.digest()
 
 

@@ -3,6 +3,10 @@
 A recording is a gzip stream with one JSON value per line: a `RecordingHeader` with a checkpoint of the engine, then one
 `RecordedStep` per step. Events and effects are JSON objects with their `tag` under the key "type".
 
+The checkpoint and the events belong to the engine that wrote them, and another release may be unable to replay them.
+FORMAT_VERSION therefore covers only the header and `DecisionStep`, which is the part of a step that tells an operator
+what happened. Every later release can read that.
+
 Resource arguments, hook commands, check targets and fence device options may contain passwords, so they are never
 written. The first three are replaced with salted hashes, which preserve equality. Reading an untrusted file takes
 bounded memory and executes no code.
@@ -22,10 +26,13 @@ from typing import Any, BinaryIO
 import msgspec
 from msgspec import Struct
 
-from hbcore.model.effects import Effect, PersistState, RunHook, RunOperation, WriteRecord
+from hbcore.model import stored_format
+from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunHook, RunOperation, Shutdown, WriteRecord
 from hbcore.model.events import Event
+from hbcore.model.stored_format import Migrations
 
 FORMAT_VERSION = 1
+MIGRATIONS: Migrations = {}  # of a step
 GZIP_WBITS = 31  # the value of zlib's `wbits` that selects the gzip format
 CHUNK_BYTES = 1 << 16
 MAX_LINE_BYTES = 64 << 20  # a checkpoint with 2,000 resources takes 6 MB
@@ -57,6 +64,35 @@ class RecordedStep(Struct, frozen=True):
     at_ns: int
     events: Sequence[Event]
     effects: Sequence[Effect] = ()
+    failure: str = ""
+
+
+class _Named(Struct, frozen=True):
+    name: str
+
+
+class EffectSummary(Struct, frozen=True):
+    """The fields that describe a decision, of an effect of any `type`."""
+
+    type: str
+    code: str = ""
+    args: tuple[tuple[str, str], ...] = ()
+    group: str = ""
+    resource: _Named | str = ""
+    operation: str = ""
+    node: str | int = ""
+    status_only: bool = False
+
+    @property
+    def resource_name(self) -> str:
+        return self.resource if isinstance(self.resource, str) else self.resource.name
+
+
+class DecisionStep(Struct, frozen=True):
+    """A `RecordedStep`, as far as every release can read it."""
+
+    at_ns: int
+    effects: Sequence[EffectSummary] = ()
     failure: str = ""
 
 
@@ -160,13 +196,34 @@ def read_recording(path: Path) -> tuple[RecordingHeader, Iterator[RecordedStep]]
         InvalidRecordingError: The file is invalid. The iterator can raise both exceptions too.
     """
     lines = _read_lines(path)
+    return _decode_header(next(lines, b"")), map(_decode_step, lines)
+
+
+def read_decisions(path: Path) -> Iterator[DecisionStep]:
+    """Yield the steps of a recording that this or any earlier release has written. Raises like `read_recording`."""
+    lines = _read_lines(path)
+    found = _decode_header(next(lines, b"")).format
+    for line in lines:
+        try:
+            yield stored_format.decode(line, DecisionStep, found, FORMAT_VERSION, MIGRATIONS)
+        except stored_format.FormatError as error:
+            raise InvalidRecordingError(str(error)) from None
+
+
+def summarize(effects: Sequence[Effect | UnknownEffect]) -> list[EffectSummary]:
+    """Return what `read_decisions` would yield for those of the effects that can be decisions."""
+    decisions = [effect for effect in effects if isinstance(effect, LogEvent | RunOperation | FenceNode | Shutdown)]
+    return msgspec.json.decode(_encoder.encode(decisions), type=list[EffectSummary])
+
+
+def _decode_header(data: bytes) -> RecordingHeader:
     try:
-        header = msgspec.json.decode(next(lines, b""), type=RecordingHeader)
+        header = msgspec.json.decode(data, type=RecordingHeader)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise InvalidRecordingError(str(error)) from None
-    if header.format != FORMAT_VERSION:
+    if not 1 <= header.format <= FORMAT_VERSION:
         raise InvalidRecordingError(f"format {header.format}")
-    return header, map(_decode_step, lines)
+    return header
 
 
 def has_header(path: Path) -> bool:

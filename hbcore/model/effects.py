@@ -142,6 +142,7 @@ class StoredState(Struct, frozen=True):
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
     newest_version: ConfigVersion = ConfigVersion()  # see ConfigSync.newest
     has_compared_homes: bool = False  # see EngineState
+    is_lost: bool = False  # see OverrideSet
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

@@ -382,6 +382,10 @@ class VersionDamaged(Struct, frozen=True, tag="version-damaged"):
     number: int
 
 
+class StateConfirmed(Struct, frozen=True, tag="state-confirmed"):
+    """An operator vouches that the overrides are complete again, after the state file was damaged."""
+
+
 class VersionDeferred(Struct, frozen=True, tag="version-deferred"):
     """This node has committed a version that only a hot restart can load."""
 
@@ -437,6 +441,7 @@ ObservedEvent = (
     | ConfigPending
     | VersionDeferred
     | VersionDamaged
+    | StateConfirmed
     | ProposalChanged
     | AlarmsChanged
     | FenceDeviceReady

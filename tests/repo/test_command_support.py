@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 from hbcore.admin import dispatch
-from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED, PACEMAKER, STABLE_COMMANDS, check_command, list_verbs
+from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED, PACEMAKER, check_command, list_verbs
 from hbcore.api.requests.host import ReloadDaemon
 from hbcore.api.requests.registry import load_request_types
 from hbcore.cli import tree
 from hbcore.daemon.api.backend import ACKNOWLEDGE
 from hbcore.engine.operator.planner import PLANNERS
-from hbcore.messages import format_message
 from screens.app import HbApp
-from tests.support.paths import ROOT
 from tests.tools import hbctl_reference
 
 
@@ -45,12 +42,3 @@ def test_unsupported_and_undeclared_commands_are_refused(tmp_path: Path) -> None
 
 def test_table_in_the_pacemaker_guide_is_current() -> None:
     assert hbctl_reference.PACEMAKER_PAGE.read_text() == hbctl_reference.render_pacemaker_page(), "make generate"
-
-
-def test_each_command_is_either_promised_or_marked_provisional() -> None:
-    page = (ROOT / "docs/reference/stability.md").read_text()
-    table = page.partition("| Purpose | Stable commands |")[2].partition("\n\n")[0]
-    assert sorted(re.findall(r"`(.+?)`", table)) == sorted(STABLE_COMMANDS)
-    mark = format_message("command-provisional")
-    unmarked = {path for path in tree.COMMANDS if mark not in tree.load_command(path).describe().description}
-    assert unmarked == set(STABLE_COMMANDS)

@@ -21,6 +21,7 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
+from tests.support.paths import ROOT
 from tests.tools import golden, interfaces, wire_format
 from tests.tools.golden import (
     FILES,
@@ -109,11 +110,14 @@ def test_make_golden_refuses_an_incompatible_change_until_the_version_is_raised(
     assert wire_format.find_incompatibilities(earlier, golden.collect_wire_facts(earlier)) == []
 
 
-def test_no_stable_name_was_removed() -> None:
+def test_no_name_was_removed_without_a_changelog_entry() -> None:
     recorded, names = golden_lines(INTERFACES_FILE), interfaces.collect_names()
-    assert interfaces.find_removed(recorded, names) == [], "see docs/reference/stability.md"
-    names["hbctl status"].remove("--json")
-    assert interfaces.find_removed(recorded, names) == ["hbctl status: --json"]
+    changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+    assert interfaces.find_removed(recorded, names, changelog) == [], "see docs/reference/stability.md"
+    recorded = ["hbctl status: --json --gone"]
+    entry = "\n### Removed\n\n- `--gone`\n"
+    assert interfaces.find_removed(recorded, names, f"\n## [2.0]\n\n## [1.0]{entry}") == ["hbctl status: --gone"]
+    assert interfaces.find_removed(recorded, names, f"\n## [2.0]{entry}") == []
 
 
 def test_every_message_has_its_own_explicit_tag() -> None:

@@ -25,7 +25,7 @@ def test_layouts_match_their_format_numbers() -> None:
 
 @pytest.mark.parametrize("name", STORES)
 def test_chain_of_migrations_has_no_gap(name: str) -> None:
-    assert sorted(STORES[name].migrations) == list(range(1, STORES[name].number))
+    assert STORES[name].migrations.keys() - {0} == set(range(1, STORES[name].number))
 
 
 def test_make_golden_refuses_a_new_field_until_the_number_is_raised(

@@ -407,16 +407,15 @@ def add_database(pair: Sequence[Container]) -> None:
 
 
 def check_refused_upgrade(system: Container, manager: PackageManager, package: Path, report: Reporter) -> None:
-    """Make the installed package claim another wire version, or none, and check that an upgrade changes nothing."""
+    """Make the installed package claim another wire version, and check that an upgrade changes nothing."""
     wire_file = "/usr/lib/hbtui/wire-version"
     upgrade = manager.upgrade.format(upload(system, package))
     read_state = f"{MAIN_PID}; hbctl version; stat -c '%i %Z' /usr/lib/hbtui/steps"
     before = system.run(read_state)
     system.run(f"cp {wire_file} /root")
-    for change in (f"echo 0 >{wire_file}", f"rm {wire_file}"):
-        result = system.execute(f"{change}; {upgrade} 2>&1")
-        assert result.returncode and "hbctl cluster stop --all" in result.stdout, result.stdout
-        assert system.run(read_state) == before
+    result = system.execute(f"echo 0 >{wire_file}; {upgrade} 2>&1")
+    assert result.returncode and "hbctl cluster stop --all" in result.stdout, result.stdout
+    assert system.run(read_state) == before
     system.run(f"cp /root/wire-version {wire_file}")
     report("an upgrade from another wire version is refused while hbcored runs")
 

@@ -1,7 +1,8 @@
 """List the names that docs/reference/stability.md promises to keep.
 
 `make golden` records them in tests/data/golden/interfaces.txt, as lines of "subject: name name ...". A name may be
-added at any time, but tests/repo/test_golden.py fails if a recorded one has disappeared.
+added at any time, but tests/repo/test_golden.py fails if a recorded one has disappeared, and the changelog does not
+list it under "Removed".
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import io
 import json
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -20,7 +22,6 @@ import click
 from hbcore.admin.metrics import prometheus
 from hbcore.alerts.compose import AlertFields, AlertKind
 from hbcore.api.analysis.alarms import ALARMS
-from hbcore.api.command_support import STABLE_COMMANDS
 from hbcore.cli import hbctl, output, tree
 from hbcore.cli.operate import health
 from hbcore.config import yaml_schema
@@ -65,7 +66,7 @@ def _walk_schema(schema: Any, path: str) -> Iterator[Names]:
 
 
 def list_commands() -> Iterator[Names]:
-    for path in STABLE_COMMANDS:
+    for path in tree.COMMANDS:
         params = [param for param in tree.load_command(path).params if not getattr(param, "hidden", False)]
         arguments = [param for param in params if isinstance(param, click.Argument)]
         yield f"hbctl {path}", [f"required={sum(param.required for param in params)}"]
@@ -112,9 +113,8 @@ def _list_keys(value: Any, path: str, depth: int) -> Iterator[str]:
 
 
 def list_alarms() -> Iterator[Names]:
-    for code, kind in ALARMS.items():
-        if kind.cause != "migration":
-            yield f"alarms {code.partition('-')[0]}", [code]
+    for code in ALARMS:
+        yield f"alarms {code.partition('-')[0]}", [code]
 
 
 def list_monitoring() -> Iterator[Names]:
@@ -140,9 +140,17 @@ def format_names() -> Iterator[str]:
     return (f"{subject}: {' '.join(sorted(items))}" for subject, items in sorted(collect_names().items()))
 
 
-def find_removed(recorded: Iterable[str], names: dict[str, set[str]]) -> list[str]:
-    """Return "subject: name" for each name in the lines of a golden file that is not in `names`."""
+def find_removed(recorded: Iterable[str], names: dict[str, set[str]], changelog: str) -> list[str]:
+    """Return "subject: name" for each name in the lines of a golden file that has disappeared without notice.
+
+    The notice is the name, or its whole subject, as a code span under "Removed" in the changelog's first release.
+    """
+    removals = changelog.split("\n## ")[1].partition("\n### Removed\n")[2].partition("\n### ")[0]
+    announced = set(re.findall(r"`([^`]+)`", removals))
     rows = (line.split(": ", 1) for line in recorded)
     return [
-        f"{subject}: {item}" for subject, items in rows for item in items.split() if item not in names.get(subject, ())
+        f"{subject}: {item}"
+        for subject, items in rows
+        for item in items.split()
+        if item not in names.get(subject, ()) and announced.isdisjoint((subject, item.strip(".=?").partition(":")[0]))
     ]

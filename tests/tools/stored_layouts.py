@@ -13,8 +13,13 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import asdict
 
+from hbcore.admin.migration import storage
+from hbcore.api import undo_id
+from hbcore.api.requests.migration import MigrationRecord
 from hbcore.api.schema.events import HistoryRecord
-from hbcore.history import archive, records
+from hbcore.daemon.monitors import key_holders, last_served, split_brain
+from hbcore.history import archive, recording_format, records
+from hbcore.history.recording_format import DecisionStep, RecordingHeader
 from hbcore.host.storage import config_versions, earlier_formats, node_state
 from hbcore.model.effects import StoredState
 from hbcore.model.stored_format import Migrations
@@ -35,6 +40,14 @@ STORES = {
     "pending-commit": Store(config_versions.FORMAT, config_versions._PendingCommit, earlier_formats.PENDING_MIGRATIONS),
     "history": Store(records.FORMAT, HistoryRecord, records.MIGRATIONS),
     "history-archive": Store(records.FORMAT, archive.ArchiveHeader, records.MIGRATIONS),
+    "recording-header": Store(recording_format.FORMAT_VERSION, RecordingHeader, recording_format.MIGRATIONS),
+    "recording-step": Store(recording_format.FORMAT_VERSION, DecisionStep, recording_format.MIGRATIONS),
+    "undo-id": Store(undo_id.FORMAT, undo_id.UndoRecord, undo_id.MIGRATIONS),
+    "pacemaker-migration": Store(storage.RECORD_FORMAT, MigrationRecord, storage.RECORD_MIGRATIONS),
+    **{
+        file.name: Store(file.format, file.type, file.migrations)
+        for file in (split_brain.STORE, last_served.STORE, key_holders.STORE)
+    },
 }
 
 

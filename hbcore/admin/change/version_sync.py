@@ -6,6 +6,7 @@ This runs in the daemon's helper process. `hbcore.daemon.config_follower` decide
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -27,6 +28,7 @@ from hbcore.config.load import load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
+from hbcore.host.storage.atomic_file import DECODE_ERRORS, StateFileError
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     ConcurrentChangeError,
@@ -198,6 +200,8 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         return SyncResult(failure=error.message)
     except OSError as error:
         return SyncResult(failure=describe_write_error(error))
+    except StateFileError as error:
+        return SyncResult(failure=make_message(error.code, **error.details))
 
 
 def _restore_running(store: VersionStore, running: ConfigVersion) -> None:
@@ -240,7 +244,10 @@ def _commit_prepared(store: VersionStore, head: StoredVersion, step: SyncStep) -
     """
     if not step.is_announced or step.version.digest == head.ref.digest:
         return False
-    stored = (msgspec.msgpack.decode(data, type=ConfigVersionInfo) for data in store.read_prepared(step.version.number))
+    stored = []
+    for data in store.read_prepared(step.version.number):
+        with contextlib.suppress(*DECODE_ERRORS):  # a copy only saves the fetch
+            stored.append(msgspec.msgpack.decode(data, type=ConfigVersionInfo))
     copies = [copy for copy in stored if compute_wire_digest(copy.files) == step.version.digest]
     if not copies or any((copy.nodes, copy.ha_cf) != (copies[0].nodes, copies[0].ha_cf) for copy in copies):
         return False

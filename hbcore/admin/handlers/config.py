@@ -143,6 +143,7 @@ def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory
             for v in history
         ],
         is_current=bool(history) and history[0].files == current,
+        unreadable={number: str(context.store.get_path(number)) for number in context.store.list_unreadable()},
     )
 
 

@@ -25,6 +25,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import MigrationPlan, MigrationRecord
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.migration_files import RECORD_FILE, RETIRED_FILE
+from hbcore.model import stored_format
 from hbcore.paths import get_state_dir
 from hbcore.trusted_paths import open_path
 
@@ -38,6 +39,12 @@ _DESTINATIONS = {
     SCRIPT_AGENT_FILE: (ocf.DEFAULT_ROOT.joinpath("resource.d", *SCRIPT_AGENT[1:]), 0o755),
 }
 _WORK_DIR, _STAGED, _PREVIOUS = "migration", "staged", "previous"
+RECORD_FORMAT = 1
+RECORD_MIGRATIONS: stored_format.Migrations = {}
+
+
+class _Numbered(msgspec.Struct):
+    format: int = 1  # 1.0.0 omits it
 
 
 @contextlib.contextmanager
@@ -58,15 +65,18 @@ def read_record(name: str = RECORD_FILE) -> MigrationRecord | None:
     """Return the record in a state file, or None if there is no such file. Raises ControlError if it is damaged."""
     path = get_state_dir() / name
     try:
-        return msgspec.json.decode(path.read_bytes(), type=MigrationRecord)
+        data = path.read_bytes()
+        found = msgspec.json.decode(data, type=_Numbered).format
+        return stored_format.decode(data, MigrationRecord, found, RECORD_FORMAT, RECORD_MIGRATIONS)
     except FileNotFoundError:
         return None
-    except atomic_file.DECODE_ERRORS as error:
+    except (stored_format.FormatError, *atomic_file.DECODE_ERRORS) as error:
         raise ControlError("migration-record-damaged", path=path, error=error) from None
 
 
 def write_record(record: MigrationRecord, name: str = RECORD_FILE) -> None:
-    atomic_file.write_bytes(get_state_dir() / name, msgspec.json.encode(record), 0o644)
+    data = msgspec.json.encode({"format": RECORD_FORMAT, **msgspec.to_builtins(record)})
+    atomic_file.write_bytes(get_state_dir() / name, data, 0o644)
 
 
 def set_retired(record: MigrationRecord | None) -> None:

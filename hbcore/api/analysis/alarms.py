@@ -20,6 +20,7 @@ IncidentView = Literal["", "logs", "events", "links", "fencing"]
 Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "redundancy", "group"]
 
 INCOMPATIBLE_VERSION = "alarm-incompatible-version"
+STATE_LOST = "alarm-state-lost"
 NODE_NOT_SEEN = "alarm-node-not-seen"
 # A peer that has left and returns with another key is never heard again, so only these causes show that it runs.
 KEY_MISMATCHES = ("link-wrong-key", "link-unknown-key")
@@ -95,6 +96,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("maintenance-stuck",  "group",   "no-failover"),
     Cause("maintenance-down",   "group",   "clients",       "end-maintenance"),
     Cause("cluster-blocked",    "cluster", "no-failover"),
+    Cause("state-lost",         "cluster", "no-failover"),
     Cause("no-home",            "group",   "clients"),
     Cause("group-down",         "group",   "clients",       "explain-group", "group show {group}", view="events"),
     Cause("group-pending",      "group",   "clients",       "wait", view="events"),
@@ -234,6 +236,10 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-disk-full":              AlarmKind("disk-full", "warning", "host", LATER),
     "record-unwritable":            AlarmKind("state-file", "warning", "host", LATER),
     "state-damaged":                AlarmKind("state-file", "warning", "host", LATER),
+    STATE_LOST:                     AlarmKind("state-lost", "critical", "host", SOON),
+    "split-brain-damaged":          AlarmKind("state-file", "warning", "host", LATER),
+    "last-served-damaged":          AlarmKind("state-file", "warning", "host", LATER),
+    "key-holders-damaged":          AlarmKind("state-file", "warning", "host", LATER),
     "incarnation-damaged":          AlarmKind("state-file", "warning", "host", LATER),
     "alarm-disk-lock":              AlarmKind("disk-lock", "critical", "host", SOON, is_redundancy_only=True),
     "alarm-watchdog":               AlarmKind("watchdog", "warning", "host", LATER),

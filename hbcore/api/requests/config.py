@@ -88,11 +88,13 @@ class ConfigHistory(ApiStruct, frozen=True, kw_only=True):
         path: The configuration directory.
         versions: Newest first.
         is_current: The newest version is equal to the files.
+        unreadable: The files of the versions that are omitted because they cannot be read, by number.
     """
 
     path: str
     versions: list[VersionSummary]
     is_current: bool
+    unreadable: dict[int, str] = {}
 
 
 class ListVersions(QueryRequest[ConfigHistory], frozen=True, kw_only=True):

@@ -43,6 +43,7 @@ class ReplayResult(Struct):
         differing: The number of steps that differ from the recording.
         first_difference: The first such step, if any.
         error: The error that ended the replay early, or "".
+        recorded: The decisions as they were made, if the replay has failed, or differs from another release.
     """
 
     path: str
@@ -53,6 +54,7 @@ class ReplayResult(Struct):
     differing: int = 0
     first_difference: ReplayDifference | None = None
     error: str = ""
+    recorded: list[ReplayDecision] | None = None
 
     @property
     def is_identical(self) -> bool:

@@ -36,7 +36,7 @@ from hbcore.cli.command import (
     option,
 )
 from hbcore.cli.configure import config_directory
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, print_notice
 from hbcore.file_text import decode_text, replace_invalid
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
@@ -96,6 +96,8 @@ def diff(invocation: Invocation, version: int | None) -> int:
 @config_option
 def history(invocation: Invocation) -> int:
     result = run_query(invocation, ListVersions())
+    for number, path in result.unreadable.items():
+        print_notice(format_message("version-unreadable", number=number, path=path))
     if invocation.json:
         print_json(result.versions)
         return EXIT_OK

@@ -44,7 +44,9 @@ def _format_result(result: ReplayResult) -> Iterator[str]:
     yield format_message("replay-file", path=result.path, node=result.node, release=result.release)
     if result.release != __version__:
         yield format_message("replay-other-release", recorded_version=result.release, current_version=__version__)
-    for decision in result.decisions:
+    if result.recorded is not None:
+        yield format_message("replay-as-recorded", recorded_version=result.release)
+    for decision in result.decisions if result.recorded is None else result.recorded:
         yield f"  {_format_time(decision.at)}  {decision.text}"
     if result.first_difference is not None:
         yield format_message(

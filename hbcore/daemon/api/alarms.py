@@ -12,7 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
+from hbcore.api.analysis.alarms import ALARMS, STATE_LOST, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
 from hbcore.config.mounts import find_mount_point, is_writable_local_mount
@@ -42,6 +42,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import admission, dependents, eligibility, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
+from hbcore.host.storage.node_state import STATE_FILE
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode, OwnershipState
@@ -218,6 +219,8 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
             alarm(code, busy.group, group=display_name, device=busy.device, holder=busy.holder, node=state.node_name)
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
+    if state.overrides.is_lost:
+        alarm(STATE_LOST, STATE_FILE, node=state.node_name)
     for damaged in inputs.damaged_files:
         name = Path(damaged.path).name
         ack = inputs.acks.get(f"{damaged.code} {name}")

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.alarms import STATE_LOST
 from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.command_support import HBCORED, check_verb, list_verbs
@@ -310,11 +311,15 @@ class DaemonBackend:
         return None if preview_only else plan, self._to_api_plan(action, plan, held)
 
     def _plan_acknowledgment(self, action: Action) -> ActionPlan:
-        """Plan an acknowledgment. That of a past split brain ends its alarm, which nothing would raise again."""
+        """Plan an acknowledgment. That of a past split brain or a lost state ends its alarm for good."""
         code, _, group = action.alarm.partition(" ")
-        if code != SPLIT_BRAIN_CODE:
+        if code not in (SPLIT_BRAIN_CODE, STATE_LOST):
             return self._make_empty_plan(action, level=1)
-        warning = self._make_message("hazard-end-alarm", [("group", group)])
+        state = self._engine.state
+        if code == STATE_LOST and not state.overrides.is_lost:  # the operator could not see what that node lacks
+            return replace(self._make_empty_plan(action), refusal=make_message("state-not-lost", node=state.node_name))
+        hazard = "hazard-confirm-state" if code == STATE_LOST else "hazard-end-alarm"
+        warning = self._make_message(hazard, [("group", group)])
         return add_digest(replace(self._make_empty_plan(action, level=CONSENT_LEVEL), warnings=[warning]))
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
@@ -333,6 +338,8 @@ class DaemonBackend:
             self._event_log.write(
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
             )
+            if action.alarm.partition(" ")[0] == STATE_LOST:
+                self._step(events.StateConfirmed())
             return ActionResponse(accepted=True, plan=api_plan)
         plan, api_plan = await self._plan(action)
         if plan is None:

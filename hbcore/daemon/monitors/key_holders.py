@@ -12,16 +12,16 @@ import hashlib
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
-import msgspec
-
 from hbcore.config.load import load_tunnel_credential
 from hbcore.host.process import threads
 from hbcore.host.storage import atomic_file
+from hbcore.host.storage.record_file import RecordFile
+from hbcore.model import stored_format
 from hbcore.model.keys import Keyring
 
-FILE = "key-holders.json"  # in the state directory
-
 Holders = dict[str, list[str]]  # node names by the digest of a key
+
+STORE = RecordFile("key-holders.json", 1, Holders, {0: stored_format.keep})
 
 
 class KeyHolders:
@@ -29,11 +29,14 @@ class KeyHolders:
 
     Attributes:
         former_members: The nodes that have one of them and are no longer members.
+        damaged_files: The file, if it was unusable.
     """
 
     def __init__(self, state_dir: Path, config_dir: Path) -> None:
         self.former_members: list[str] = []
-        self._path = state_dir / FILE
+        self._path = state_dir / STORE.name
+        holders, self.damaged_files = STORE.load(state_dir)
+        self._stored = holders or {}
         self._config_dir = config_dir
         self._thread = threads.start_pool(1, "key-holders")  # a hanging disk must not occupy a shared thread
 
@@ -44,18 +47,13 @@ class KeyHolders:
 
     def _record(self, keys: Keyring, nodes: Collection[str]) -> list[str]:
         secrets = [*(key.secret for key in keys.keys), *load_tunnel_credential(self._config_dir).keys]
-        old = self._read()
+        old = self._stored
         new = {digest: sorted({*old.get(digest, ()), *nodes}) for digest in _compute_digests(secrets)}
         if new != old:
             with contextlib.suppress(OSError):  # the state disk has its own alarm
-                atomic_file.write_bytes(self._path, msgspec.json.encode(new))
+                atomic_file.write_bytes(self._path, STORE.encode(new))
+                self._stored = new
         return sorted({node for holders in new.values() for node in holders}.difference(nodes))
-
-    def _read(self) -> Holders:
-        try:
-            return msgspec.json.decode(self._path.read_bytes(), type=Holders)
-        except (OSError, *atomic_file.DECODE_ERRORS):
-            return {}
 
 
 def _compute_digests(secrets: Iterable[bytes]) -> list[str]:

@@ -2,12 +2,11 @@
 
 The times are stored by a digest of the resources, so they follow a renamed group, and do not apply to an edited one.
 The digest includes the node's name, because a node may be rebuilt from a copy of another one's disk.
-Neither the engine nor health depends on them. A file that is missing or damaged leaves every group untested.
+The engine does not depend on them. A file that is missing or damaged leaves every group untested.
 """
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import heapq
 import os
@@ -22,12 +21,15 @@ from hbcore.engine.state import EngineState
 from hbcore.host.process.async_writer import AsyncWriter
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.node_state import LAST_SERVED_FILE
+from hbcore.host.storage.record_file import RecordFile
+from hbcore.model import stored_format
 from hbcore.model.config import SECOND, GroupDef
 from hbcore.model.heartbeat import MAX_GROUPS, CheckHealth
 
 REFRESH_NS = 3600 * SECOND  # how far the time of a serving group may lag, and so what a power loss forgets
 PROBATION_NS = 60 * SECOND  # a service that fails this soon after its start has proved nothing
 MAX_RECORDS = 4 * MAX_GROUPS  # those of earlier resources are kept, because an undo makes them apply again
+STORE = RecordFile(LAST_SERVED_FILE, 1, dict[str, float], {0: stored_format.keep})
 
 
 class _Run(msgspec.Struct, frozen=True):
@@ -53,10 +55,9 @@ class LastServedMonitor:
         self._state = state
         self._path = state_dir / LAST_SERVED_FILE
         # Each write replaces the file, so the present contents make up for any that a stalled disk has dropped.
-        self._writer = AsyncWriter(self._write, lambda dropped: msgspec.json.encode(self._times))
-        self._times: dict[str, float] = {}  # Unix times, by the digest of the resources
-        with contextlib.suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
-            self._times = msgspec.json.decode(self._path.read_bytes(), type=dict[str, float])
+        self._writer = AsyncWriter(self._write, lambda dropped: STORE.encode(self._times))
+        times, self.damaged_files = STORE.load(state_dir)
+        self._times = times or {}  # Unix times, by the digest of the resources
         self._runs: dict[str, _Run] = {}  # by group
         self._digests: dict[str, tuple[GroupDef, str]] = {}  # by group; a cache for the definition that was seen last
         self._saved_ns = 0
@@ -106,7 +107,7 @@ class LastServedMonitor:
         kept = heapq.nlargest(MAX_RECORDS, self._times, key=lambda digest: (digest in present, self._times[digest]))
         self._times = {digest: self._times[digest] for digest in kept}
         self._saved_ns = now_ns
-        self._writer.put(msgspec.json.encode(self._times))
+        self._writer.put(STORE.encode(self._times))
 
     def _write(self, data: bytes) -> None:
         """Replace the file. `atomic_file.write_bytes` would take the lock for which a failover's state write waits."""

@@ -24,6 +24,7 @@ from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.process.async_writer import AsyncWriter
 from hbcore.host.storage import atomic_file, scsi_reservations
+from hbcore.host.storage.record_file import RecordFile
 from hbcore.messages.coded_text import get_argument
 from hbcore.model.config import FenceDevice
 from hbcore.model.effects import LogEvent
@@ -40,11 +41,21 @@ class _Records(msgspec.Struct):
     acknowledged_at: dict[str, float] = {}
 
 
+def _migrate_bare(records: dict[str, Any]) -> dict[str, Any]:
+    """Require both keys. An envelope that has lost one of its own would otherwise pass for empty records."""
+    return {key: records[key] for key in ("unacknowledged", "acknowledged_at")}
+
+
+STORE = RecordFile(SPLIT_BRAIN_FILE, 1, _Records, {0: _migrate_bare})
+
+
 class SplitBrainMonitor:
     """The split brains that this node knows of.
 
     Attributes:
         unacknowledged: The event of each group's latest split brain, until it is acknowledged.
+        damaged_files: The file, if it was unusable. That is reported at each start, until it is acknowledged or a
+            split brain is recorded.
     """
 
     def __init__(
@@ -54,9 +65,8 @@ class SplitBrainMonitor:
         self._path = state_dir / SPLIT_BRAIN_FILE
         self._log = log
         self._writer = AsyncWriter(self._write, lambda count: self._encode())
-        records = _Records()
-        with contextlib.suppress(OSError, msgspec.DecodeError):
-            records = msgspec.json.decode(self._path.read_bytes(), type=_Records)
+        stored, self.damaged_files = STORE.load(state_dir)
+        records = stored or _Records()
         self.unacknowledged = records.unacknowledged
         self._acknowledged_at = records.acknowledged_at
 
@@ -67,6 +77,8 @@ class SplitBrainMonitor:
             code, _, group = event.subject.partition(" ")
             if code == SPLIT_BRAIN_CODE and (group in state.groups or group in self.unacknowledged):
                 self._acknowledge(group, event.at, is_local=is_local)
+            elif any(code == file.code and event.at >= file.at_s for file in self.damaged_files):
+                self._writer.put(self._encode())
         elif event.code == SPLIT_BRAIN_CODE:
             if event.subject in state.groups and event.node not in state.config.witnesses:
                 self._record(event, is_local=is_local)
@@ -111,7 +123,7 @@ class SplitBrainMonitor:
         self._writer.put(self._encode())
 
     def _encode(self) -> bytes:
-        return msgspec.json.encode(_Records(self.unacknowledged, self._acknowledged_at))
+        return STORE.encode(_Records(self.unacknowledged, self._acknowledged_at))
 
     def _write(self, data: bytes) -> None:
         with contextlib.suppress(OSError):  # a full or failed disk has its own alarm

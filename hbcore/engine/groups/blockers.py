@@ -55,6 +55,7 @@ class Blocker(StrEnum):
     STILL_ANSWERS = "still-answers"  # a node that an operator confirmed off answers for the group's address
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
     CONFIG_DIFFERS = "config-differs"  # the node is outdated, or its definition of the group is disputed
+    STATE_LOST = "state-lost"  # the exclusive group may have been stopped; see `OverrideSet.is_lost`
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
     STARTED_ALONE = "started-alone"  # a node of a pair has not heard its peer since it started
     PEER_LEFT = "peer-left"
@@ -140,6 +141,7 @@ START_ONLY_BLOCKERS = frozenset(
     {
         Blocker.HOST_NOT_INSPECTED,
         Blocker.CONFIG_DIFFERS,
+        Blocker.STATE_LOST,
         Blocker.MAINTENANCE,
         Blocker.NODE_MAINTENANCE,
         Blocker.DUPLICATE_NAME,

@@ -127,9 +127,6 @@ def _check_cluster(state: EngineState, command: Command, now_ns: int) -> Command
     for node in state.config.nodes:
         if state.is_being_fenced(node):
             return _refuse(command, "fence-in-progress", node=node)
-    for node in sorted(state.live_peers(now_ns)):  # an older release rejects heartbeats with an unknown override
-        if state.peers[node].report.release != state.version:
-            return _refuse(command, "maintenance-mixed-versions", node=node)
     return None
 
 

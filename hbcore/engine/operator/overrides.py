@@ -38,6 +38,7 @@ CATCH_UP_HEARTBEATS = 2 * MAX_STORED_OVERRIDES // MAX_OVERRIDES
 RESERVED_VERSIONS = 2
 # These belong to a group's identity. A maintenance, cleanup or restart concerns the resources that run under its name.
 GROUP_KINDS = frozenset({StopOverride, PinOverride, MovedOverride, HomeOverride})
+LOST_DIGEST_MASK = 0xFFFFFFFF
 _MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
 _VERSIONS_PER_SECOND = 1000
 
@@ -52,9 +53,11 @@ class OverrideSet:
 
     Attributes:
         identities: The identity of each configured group, by name.
+        is_lost: The state file was damaged, and neither an intact peer nor an operator has supplied the overrides yet.
     """
 
-    def __init__(self, overrides: Iterable[Override] = ()) -> None:
+    def __init__(self, overrides: Iterable[Override] = (), *, is_lost: bool = False) -> None:
+        self.is_lost = is_lost
         self._overrides: dict[tuple[OverrideKind, str], Override] = {
             (override.kind, override.subject): override for override in overrides if is_valid_name(override.subject)
         }
@@ -70,7 +73,7 @@ class OverrideSet:
 
     def copy(self) -> OverrideSet:
         """Return a set for the same groups that can be changed independently."""
-        other = OverrideSet(self._overrides.values())
+        other = OverrideSet(self._overrides.values(), is_lost=self.is_lost)
         other._groups = self._groups
         other.identities = self.identities
         return other
@@ -205,11 +208,15 @@ class OverrideSet:
         return accepted
 
     def digest(self) -> int:
-        """Return a CRC-32 of the kind, subject, content and version of all overrides, to compare with a peer's."""
+        """Return a CRC-32 of the kind, subject, content and version of all overrides, to compare with a peer's.
+
+        That of a lost set is inverted. Two nodes that have both lost a stop have equal sets, and must not take each
+        other for proof that there was none. They still agree with each other, so commands complete as usual.
+        """
         if self._digest is None:
             entries = [(item.kind.get_tag(), item.subject, item.content, item.version) for item in self.all()]
             self._digest = zlib.crc32(msgspec.msgpack.encode(entries))
-        return self._digest
+        return self._digest ^ LOST_DIGEST_MASK if self.is_lost else self._digest
 
     def select_batch(self, batch_number: int) -> tuple[Override, ...]:
         """Return up to MAX_OVERRIDES overrides to send to peers whose digest differs.

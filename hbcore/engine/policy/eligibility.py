@@ -258,8 +258,9 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
     lacks_version = state.is_outdated or state.is_disputed(group)
-    if lacks_version and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
-        yield Blocker.CONFIG_DIFFERS
+    lacks_state = group.exclusive and state.overrides.is_lost
+    if (lacks_version or lacks_state) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
+        yield Blocker.STATE_LOST if lacks_state else Blocker.CONFIG_DIFFERS
     if state.uses_majority and _is_cut_off(state, group, now_ns):
         yield Blocker.CUT_OFF
     if state.uses_majority and group.exclusive and not group.is_owner:

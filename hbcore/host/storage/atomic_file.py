@@ -3,7 +3,7 @@
 A reader sees either the complete old content or the complete new content. `write` wraps its payload in the JSON
 envelope `{"format": N, "checksum": SHA-256 of the payload's bytes, "payload": ...}`. The checksum tells a damaged
 file from an intact one that this release cannot decode. Neither is treated as missing: `read` raises an error for both,
-and `read_or_quarantine` renames only a damaged file, and reports it.
+and `read_or_quarantine` renames a damaged file and reports it.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ class UnreadableFileError(StateFileError):
 
 
 class QuarantinedFile(Struct, frozen=True):
-    """A damaged file that was moved aside, with its old path, its new path, the defect and the Unix time."""
+    """An unusable file that was moved aside, with its old path, its new path, the defect and the Unix time."""
 
     path: str
     moved_to: str
@@ -118,17 +118,23 @@ def write(path: Path, format: int, payload: object, *, reserve: bool = False) ->
         OSError: The write failed. The old file remains.
         ValueError: The encoded data exceeds MAX_BYTES.
     """
-    raw = msgspec.json.encode(payload)
-    data = msgspec.json.encode(FileEnvelope(format, _compute_checksum(raw), msgspec.Raw(raw)))
+    data = encode(format, payload)
     if len(data) > MAX_BYTES:
         raise ValueError(f"{path.name}: {len(data)} bytes")
     (_write_reserved if reserve else write_bytes)(path, data)
 
 
+def encode(format: int, payload: object) -> bytes:
+    """Return the contents of the file that `write` would store."""
+    raw = msgspec.json.encode(payload)
+    return msgspec.json.encode(FileEnvelope(format, _compute_checksum(raw), msgspec.Raw(raw)))
+
+
 def read(path: Path, format: int, type: type[T], migrations: Migrations | None = None) -> T | None:
     """Return the payload of a file stored by `write`, or None if the file does not exist.
 
-    `type` has the layout of `format`, and `migrations` lead to that from the earlier formats.
+    `type` has the layout of `format`, and `migrations` lead to that from the earlier formats. Format 0 is a bare
+    payload, as some files had before they got an envelope.
 
     Raises:
         NewerFormatError: The file's format is newer than `format`.
@@ -142,6 +148,8 @@ def read(path: Path, format: int, type: type[T], migrations: Migrations | None =
     try:
         envelope = msgspec.json.decode(data, type=FileEnvelope)
     except DECODE_ERRORS as error:
+        with contextlib.suppress(stored_format.FormatError):  # without a checksum, that means damage too
+            return stored_format.decode(data, type, 0, format, migrations or {})
         raise DamagedFileError(path, reason=_format_error(error)) from None
     if envelope.format > format:  # checked first: a newer format may use another kind of checksum
         raise NewerFormatError(path, found=str(envelope.format), known=str(format))
@@ -157,39 +165,53 @@ def read(path: Path, format: int, type: type[T], migrations: Migrations | None =
 
 
 def read_or_quarantine(
-    path: Path, format: int, type: type[T], unix_s: int, migrations: Migrations | None = None
+    path: Path,
+    format: int,
+    type: type[T],
+    unix_s: int,
+    migrations: Migrations | None = None,
+    *,
+    tolerated: type[StateFileError] = DamagedFileError,
 ) -> tuple[T | None, QuarantinedFile | None]:
-    """Read a file like `read`, but move a damaged file aside and treat it as missing.
+    """Read a file like `read`, but move it aside and report it if that raises the `tolerated` error.
 
-    If the disk is not writable, the damaged file stays in place. `unix_s` is the current time, for the new file name.
+    Every call reports it again until a new file has been written. Otherwise a crash or a failed start would turn the
+    loss into a first boot. If the disk is not writable, the file stays in place. `unix_s` is the current time.
 
     Returns:
-        The payload or None, and a description of the damaged file or None.
+        The payload or None, and a description of the unusable file or None.
 
     Raises:
-        StateFileError: The file is not known to be damaged, but cannot be read or decoded. It stays in place.
+        StateFileError: Any other error of `read`. The file stays in place.
         OSError: The file could not be moved for another reason than an unwritable disk.
     """
     try:
-        return read(path, format, type, migrations), None
-    except DamagedFileError as damage:
+        payload = read(path, format, type, migrations)
+    except tolerated as damage:
         try:
-            moved_to = _quarantine(path, unix_s)
+            moved_to = quarantine(path, unix_s)
         except OSError as error:
             if error.errno not in UNWRITABLE_ERRNOS:
                 raise
             moved_to = path
-        return None, QuarantinedFile(str(path), str(moved_to), damage.details["reason"], unix_s)
+        return None, QuarantinedFile(str(path), str(moved_to), damage.details.get("reason", "newer format"), unix_s)
+    if payload is None and (copies := _list_quarantined(path)):
+        return None, QuarantinedFile(str(path), str(copies[-1]), "found at an earlier start", unix_s)
+    return payload, None
 
 
-def _quarantine(path: Path, unix_s: int) -> Path:
+def _list_quarantined(path: Path) -> list[Path]:
+    return sorted(path.parent.glob(f"{path.name}{DAMAGED_SUFFIX}*"))
+
+
+def quarantine(path: Path, unix_s: int) -> Path:
     """Rename a file to `<name>.damaged-<time>`, using the first unused second, and delete the oldest such copies."""
     target = path
     while os.path.lexists(target):
         target = path.with_name(path.name + DAMAGED_SUFFIX + time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(unix_s)))
         unix_s += 1
     os.rename(path, target)
-    others = sorted(other for other in path.parent.glob(f"{path.name}{DAMAGED_SUFFIX}*") if other != target)
+    others = [other for other in _list_quarantined(path) if other != target]
     for old in others[: 1 - MAX_DAMAGED_FILES]:
         with contextlib.suppress(OSError):
             old.unlink()

@@ -19,6 +19,7 @@ import math
 import os
 import re
 import struct
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -44,6 +45,7 @@ VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
 _PREPARED_PREFIX = "prepared-"
 _ACCEPTED_FILE = "accepted"
+_DAMAGE = (atomic_file.DamagedFileError, atomic_file.UnreadableFileError)
 _PACKED_VERSION = struct.Struct(">II")
 _GENERATED_SECRET = re.compile(rb"secrets/[\w.-]+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
 
@@ -217,12 +219,13 @@ class VersionStore:
     def read_accepted_ha_cf(self) -> bytes | None:
         """Return the ha.cf that was last committed or loaded, whose nodes are the members (docs/decisions/0022).
 
-        The result is None until this node has met a peer, and if the record is unreadable.
+        The result is None until this node has met a peer. If the record is damaged, the ha.cf of the newest version
+        stands in for it, so that an edited node list still does not take effect.
         """
         try:
             return atomic_file.read(self._versions_dir / _ACCEPTED_FILE, FORMAT, bytes, BYTES_MIGRATIONS)
-        except atomic_file.StateFileError:
-            return None
+        except _DAMAGE:
+            return self.read_committed_file("ha.cf")
 
     def accept_ha_cf(self, data: bytes | None, head: StoredVersion) -> None:
         """Store the accepted ha.cf, unless a commit has followed `head`. Raises OSError."""
@@ -253,21 +256,30 @@ class VersionStore:
         return None
 
     def list_versions(self) -> list[StoredVersion]:
-        """Return the stored versions, newest first, skipping unreadable ones."""
-        return list(self._iter_versions())
+        """Return the stored versions, newest first, without those of `list_unreadable`."""
+        return list(filter(None, map(self.read_version, sorted(self._list_numbers(), reverse=True))))
 
-    def _iter_versions(self) -> Iterator[StoredVersion]:
-        return filter(None, map(self.read_version, sorted(self._list_numbers(), reverse=True)))
+    def list_unreadable(self) -> list[int]:
+        """Return the numbers of the records that cannot be read."""
+        return [number for number in sorted(self._list_numbers()) if self.read_version(number) is None]
 
     def read_head(self) -> StoredVersion | None:
-        """Return the newest stored version, or None if there is none."""
-        return next(self._iter_versions(), None)
+        """Return the newest version that is not damaged, or None if there is none.
+
+        Raises:
+            StateFileError: That version is intact, but this release cannot decode it. To continue from an older one
+                would replace it, so this stops hbcored's start and every change.
+        """
+        for number in sorted(self._list_numbers(), reverse=True):
+            with contextlib.suppress(*_DAMAGE):
+                if head := atomic_file.read(self.get_path(number), FORMAT, StoredVersion, VERSION_MIGRATIONS):
+                    return head
+        return None
 
     def find_damaged_number(self) -> int:
-        """Return the newest record's number if it is unreadable and `read_head` returns an older one; otherwise 0."""
+        """Return the newest record's number if it is damaged, otherwise 0."""
         newest = max(self._list_numbers(), default=0)
-        head = self.read_head()
-        return newest if head is not None and head.number < newest else 0
+        return newest if self.read_version(newest) is None else 0
 
     def read_committed_file(self, name: str) -> bytes | None:
         """Return a file of the newest version, or None if it has no such file, or is not stored or not readable."""
@@ -344,7 +356,14 @@ class VersionStore:
     def _initialize(self, first: StoredVersion, at: float) -> None:
         if self.read_head() is None:
             self._set_aside()
-            atomic_file.write(self.get_path(first.number), FORMAT, replace(first, at=at))
+            self._write_version(replace(first, at=at))
+
+    def _write_version(self, version: StoredVersion) -> None:
+        """Store a version. An unreadable record in its place may be the only copy of a change, so it is kept."""
+        path = self.get_path(version.number)
+        if path.is_file() and self.read_version(version.number) is None:
+            atomic_file.quarantine(path, int(time.time()))
+        atomic_file.write(path, FORMAT, version)
 
     def reset(self) -> None:
         """Begin a new history, because the host joins another cluster. Raises OSError."""
@@ -465,7 +484,7 @@ class VersionStore:
         try:
             pending = atomic_file.read(self._versions_dir / _PENDING_FILE, FORMAT, _PendingCommit, PENDING_MIGRATIONS)
         except atomic_file.DamagedFileError:  # the files that it has replaced count as edited by hand
-            (self._versions_dir / _PENDING_FILE).unlink()
+            atomic_file.quarantine(self._versions_dir / _PENDING_FILE, int(time.time()))
             return
         if pending is not None:
             self._write_head(pending)
@@ -478,14 +497,14 @@ class VersionStore:
             if files[name] != data and (files[name] or b"") == (pending.replaced[name] or b""):
                 _write_file(self.config_dir / name, data)
         self._update_accepted_ha_cf(head.files["ha.cf"])
-        atomic_file.write(self.get_path(head.number), FORMAT, head)
+        self._write_version(head)
 
     def _finish_commit(self, pending: _PendingCommit) -> None:
         """Store the ancestors. They come last, so that none of them is ever taken for the committed version."""
         with contextlib.suppress(OSError):  # the version is committed, even if the history has a gap
             self._remove_prepared(pending.versions[-1].number)
             for version in pending.versions[:-1]:
-                atomic_file.write(self.get_path(version.number), FORMAT, version)
+                self._write_version(version)
         (self._versions_dir / _PENDING_FILE).unlink()
 
     @contextlib.contextmanager

@@ -87,7 +87,7 @@ def _migrate_pending(number: int, pending: Json) -> Json:
     return pending | {"versions": [VERSION_MIGRATIONS[number](version) for version in pending["versions"]]}
 
 
-STATE_MIGRATIONS: Migrations = {1: _migrate_state_1}
+STATE_MIGRATIONS: Migrations = {1: _migrate_state_1, 2: keep}
 VERSION_MIGRATIONS: Migrations = {1: _migrate_version_1, 2: _migrate_version_2}
 # The other files in `.versions` share its number: a commit in progress, and those that hold only bytes.
 PENDING_MIGRATIONS: Migrations = {number: partial(_migrate_pending, number) for number in VERSION_MIGRATIONS}

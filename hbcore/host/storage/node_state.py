@@ -1,9 +1,9 @@
 """Store the state that a node keeps across restarts.
 
 STATE/state.json holds the engine's state. STATE/incarnation.json holds pulse's incarnation, a number that increases
-with each start of hbcored. A node that has lost these files starts with an empty state, so it claims no group on the
-basis of stored ownership. A damaged file is reported to the caller, and through the environment to every daemon that
-this hbcored starts.
+with each start of hbcored. A node without these files boots for the first time. A damaged state is not the same as
+an empty one, because it may have held a stop (docs/decisions/0006). A damaged file is reported to the caller, and
+through the environment to every daemon that this hbcored starts.
 
 `EngineState.to_stored` decides what is stored, including votes, and `hbcore.daemon.state_writer` orders the writes.
 """
@@ -24,7 +24,7 @@ from hbcore.host.storage.earlier_formats import STATE_MIGRATIONS
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.effects import StoredGroup, StoredState
 
-STATE_FILE, STATE_FORMAT = "state.json", 2
+STATE_FILE, STATE_FORMAT = "state.json", 3
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
 LAST_SERVED_FILE = "last-served.json"  # see `hbcore.daemon.monitors.last_served`
 WRITE_TIMEOUT_S = 2.0  # the longest that a stalled disk may delay startup
@@ -34,7 +34,7 @@ QUARANTINED_ENV = "HBCORE_LOST"  # set by hbcored, which reads the files first, 
 def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | None]:
     """Return the engine's stored state and, if the file was damaged, its quarantine record.
 
-    A missing or damaged file yields an empty state.
+    A missing file yields an empty state, and a damaged one a state that `is_lost`.
 
     Raises:
         StateFileError: The file is unreadable, or intact but in a format that this release cannot decode.
@@ -42,7 +42,7 @@ def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | N
     """
     path = directory / STATE_FILE
     stored, quarantined = atomic_file.read_or_quarantine(path, STATE_FORMAT, StoredState, unix_s, STATE_MIGRATIONS)
-    return stored or StoredState(), quarantined
+    return stored or StoredState(is_lost=quarantined is not None), quarantined
 
 
 def read(directory: Path) -> StoredState | None:
@@ -50,17 +50,16 @@ def read(directory: Path) -> StoredState | None:
     return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState, STATE_MIGRATIONS)
 
 
-def replace_lost_state(
-    stored: StoredState, groups: Iterable[GroupDef], damaged: Iterable[QuarantinedFile]
-) -> StoredState:
-    """Return `stored`, or the state to start with if it is empty because its file is among the `damaged` ones.
+def replace_lost_state(stored: StoredState, groups: Iterable[GroupDef]) -> StoredState:
+    """Return `stored`, or the state to start with if it is empty because its file was damaged.
 
-    In that state, each group with manual failover has had an owner. If every node has lost its file, as in an
-    incompatible upgrade, the group would otherwise count as new and start on its preferred node, whose data may be old.
+    In that state, each group with manual failover has had an owner. If every node has lost its file, the group would
+    otherwise count as new and start on its preferred node, whose data may be old.
     """
-    if stored.groups or not any(Path(file.path).name == STATE_FILE for file in damaged):
+    if stored.groups or not stored.is_lost:
         return stored
-    return StoredState(tuple(StoredGroup(group.name, epoch=1) for group in groups if group.has_manual_failover))
+    owned = tuple(StoredGroup(group.name, epoch=1) for group in groups if group.has_manual_failover)
+    return StoredState(owned, is_lost=True)
 
 
 def save(directory: Path, stored: StoredState) -> None:
@@ -84,17 +83,17 @@ def clear_overrides(directory: Path) -> None:
         stored = read(directory)
         if stored is not None:
             cleared = msgspec.structs.replace(
-                stored, overrides=(), newest_version=ConfigVersion(), has_compared_homes=False
+                stored, overrides=(), is_lost=False, newest_version=ConfigVersion(), has_compared_homes=False
             )
             save(directory, cleared)
 
 
 def peek(directory: Path) -> StoredState:
-    """Return the engine's stored state without changing the file. It is empty if the file cannot be read."""
+    """Return the engine's stored state without changing the file. It `is_lost` if the file cannot be read."""
     try:
         return read(directory) or StoredState()
     except atomic_file.StateFileError:
-        return StoredState()
+        return StoredState(is_lost=True)
 
 
 def probe_write(directory: Path) -> None:

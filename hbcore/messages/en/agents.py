@@ -126,6 +126,13 @@ MESSAGES: dict[str, str] = {
     "moved and stopped groups) and failback counts were lost",
     "incarnation-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. The incarnation number (start "
     "counter) is derived from the clock instead",
+    "alarm-state-lost": "{node} has lost its stored state, and no peer has supplied it. It starts no exclusive group",
+    "split-brain-damaged": "{path} is unusable ({reason}) and was saved as {backup_path}. It may have recorded that an "
+    "exclusive group ran on two nodes",
+    "last-served-damaged": "{path} is unusable ({reason}) and was saved as {backup_path}. The groups count as untested "
+    "on that node",
+    "key-holders-damaged": "{path} is unusable ({reason}) and was saved as {backup_path}. It may have recorded that a "
+    "removed node still has the cluster's keys",
     "state-unreadable": "{path} cannot be read: {reason}",
     "realtime-refused": "real-time scheduling was denied, so heartbeats may be late under load",
     "memlock-limit": "memory is not locked because RLIMIT_MEMLOCK is too low. Heartbeats may be late under memory "

@@ -56,7 +56,6 @@ MESSAGES: dict[str, str] = {
     "bad-request": "Invalid request: {error}.",
     "command-needs-hbcored": "`hbctl {command}` requires hbcored. With Pacemaker, use `{alternative}`.",
     "command-needs-pacemaker": "`hbctl {command}` requires Pacemaker. With hbcored, use `{alternative}`.",
-    "command-provisional": "Provisional: its syntax and output may change in a minor release.",
     "command-unsupported": "This cluster does not support the request `{command}`.",
     "no-such-method": "Unknown method {method}.",
     "bad-params": "Invalid parameters for {method}: {error}.",

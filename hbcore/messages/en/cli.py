@@ -170,6 +170,8 @@ MESSAGES: dict[str, str] = {
     "hazard-no-gates": "This command lets systemd start the cluster's services on {node}, even while another node runs "
     "them.",
     "hazard-end-alarm": "This command ends the alarm that the data of {group} may be corrupted.",
+    "hazard-confirm-state": "This command lets every exclusive group start that is not stopped now.",
+    "state-not-lost": "{node} has its stored state. Run this command on the node that the alarm names.",
     "cleanup-ends-alarm": "this ends the alarm about a stray copy of {group}, which may have damaged its data",
     "help-fence-node": "full node name or short host name",
     "help-role": "limit this connection to a role; viewer is read-only",
@@ -290,6 +292,7 @@ MESSAGES: dict[str, str] = {
     "undo-intermediate": "Version {version} only stopped groups for the next version. Undo that one instead; see "
     "`hbctl config history`.",
     "undo-invalid": "This is not an undo ID of this cluster. Pass the whole `undo_id` from the output of --json.",
+    "undo-newer": "This undo ID is from a newer release. Undo the command on a node that has been upgraded.",
     "undo-last": "Last command that can be undone: {command} (by {user}, {age} ago)",
     "undo-nothing": "This account has no command to undo on this machine. For configuration changes, see "
     "`hbctl config history`.",
@@ -304,6 +307,7 @@ MESSAGES: dict[str, str] = {
     "version-external": "(taken from the files)",
     "version-intermediate": "{command} (intermediate step)",
     "version-edited-manually": "The configuration in {path} has since been changed outside hbctl.",
+    "version-unreadable": "Version {number} is missing from this list, because {path} cannot be read.",
     "version-none": "hbctl has not changed the configuration in {path} yet.",
     # Events, script output and agents
     "events-unavailable": "Events from {node} are unavailable. {reason}",

@@ -243,6 +243,7 @@ MESSAGES: dict[str, str] = {
     "writable, or make .versions a symbolic link to a private, persistent directory.",
     "hbcored-version-damaged": "The newest configuration version, {path}, is damaged. Delete that file, and the "
     "running hbcored restores it. Reload once `hbctl config history` lists the version again.",
+    "version-set-aside": "The newest configuration version, {path}, is damaged. It is kept, but not loaded.",
     "config-version-damaged": "the newest configuration version on {node}, {path}, is damaged. The node starts no "
     "group until a peer supplies that version, or you commit the files with `hbctl config apply --local --force`",
     "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it",

@@ -174,6 +174,7 @@ MESSAGES: dict[str, str] = {
     "cause-takeover-scheduled": "failover deferred",
     "cause-not-home": "its home is another node",
     "cause-home-absent": "its home is unreachable",
+    "cause-state-lost": "stored state lost",
     "cause-no-home": "it has no home",
     "cause-home-unconfirmed": "its home is unconfirmed",
     "cause-leaving": "hbcored shutting down",
@@ -207,6 +208,7 @@ MESSAGES: dict[str, str] = {
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
     "why-config-differs": "the nodes do not have the same configuration yet",
+    "why-state-lost": "{node} has lost its stored state, so the group may have been stopped on purpose",
     "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node",
     "why-script-missing-here": "a required script is missing on {node}",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}",
@@ -372,7 +374,6 @@ MESSAGES: dict[str, str] = {
     "maintenance-may-fence": "a node can still be fenced or reset by its watchdog because of these groups, which also"
     " stops the groups in maintenance: {groups}",
     "maintenance-no-majority": "maintenance needs a majority of the nodes; forced quorum is not enough",
-    "maintenance-mixed-versions": "{node} runs another version of hbcored. Finish the upgrade first",
     "maintenance-one-scope": "name either a node or a group, not both",
     "maintenance-of-node": "{group} is on {node}, which is in maintenance. Run `hbctl maintenance off --node {node}`",
     "maintenance-of-dependent": "{dependent} is in maintenance and depends on {group}. Run "

@@ -98,6 +98,7 @@ MESSAGES: dict[str, str] = {
     "incident-old-keys": "a removed node still has valid keys",
     "incident-restart": "hbcored on {node} would fail to restart",
     "incident-unit": "a cluster service is misconfigured in systemd on {node}",
+    "incident-state-lost": "the stored state is lost",
     "incident-state-file": "a state file of {node} is unusable",
     "incident-alert-delivery": "{node} cannot deliver alerts",
     "incident-disagreement": "the nodes report conflicting states",

@@ -99,8 +99,7 @@ REFUSALS = {
 }
 
 FAILURES = {
-    "migration-daemon-unaware": "hbcored on {node} has not noticed the migration. If it is an older release, run "
-    "`hbctl system reload` there after the rollback.",
+    "migration-daemon-unaware": "hbcored on {node} has not noticed the migration.",
     "migration-not-frozen": "Group {group} is not in maintenance: {reason}",
     "migration-not-thawed": "Group {group} is still in maintenance: {reason}",
     "migration-outdated": "The configuration or an override has changed since the export. Roll back and try again.",

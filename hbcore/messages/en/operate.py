@@ -24,8 +24,8 @@ MESSAGES: dict[str, str] = {
     "all nodes, with passwords masked. It names any part of the period for which there is no history.",
     "example-report": "hbctl report\nhbctl report --since 3d --output incident.txt",
     "help-alert-ack": "Acknowledge alarms. No further alerts are sent for them unless a service stops. They remain in "
-    "the status until their cause is fixed. The alarm of a past split brain or a damaged state file ends; the "
-    "former needs the group's name to be typed, or --yes.",
+    "the status until their cause is fixed. The alarm of a past split brain or a damaged file ends. That of a "
+    "split brain or a lost state needs its subject to be typed, or --yes.",
     "example-alert-ack": 'hbctl alert ack\nhbctl alert ack node2 --reason "disk ordered"',
     "help-lb-status": "Show the load balancer's real servers. Each node reports their health, weight and open "
     "connections.",

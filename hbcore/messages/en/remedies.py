@@ -56,6 +56,13 @@ MESSAGES: dict[str, str] = {
     "remedy-record-unwritable": "Make the directory for the records writable ({error})",
     "remedy-state-damaged": "Repeat any standby, maintenance, move or stop that was lost. Then end the alarm with "
     "`hbctl alert ack state.json`",
+    "remedy-alarm-state-lost": "Start another node, if its state is intact. Otherwise repeat each stop, standby, "
+    "maintenance and move, and then run `hbctl alert ack state.json` on {node}",
+    "remedy-split-brain-damaged": "Look for a split brain in `hbctl report`. Then end the alarm with "
+    "`hbctl alert ack split-brain.json`",
+    "remedy-last-served-damaged": "End the alarm with `hbctl alert ack last-served.json`",
+    "remedy-key-holders-damaged": "If a node was removed, run `hbctl cluster rotate-key`. Then end the alarm with "
+    "`hbctl alert ack key-holders.json`",
     "remedy-alarm-watchdog": "Make {device} available to hbcored on {node}",
     "remedy-alarm-restart-would-fail": "Reinstall hbtui on {node}, then run `hbctl system reload`",
     "remedy-alarm-hostname-changed": "Run `hostnamectl set-hostname {node}`",

@@ -65,6 +65,7 @@ MESSAGES: dict[str, str] = {
     "replay-other-release": (
         "recorded by hbcored {recorded_version}, replayed by {current_version}; decisions may differ"
     ),
+    "replay-as-recorded": "these are the decisions that hbcored {recorded_version} has recorded",
     "replay-start": "{group}: starting {resource}",
     "replay-stop": "{group}: stopping {resource}",
     "replay-fence": "fencing {node}",

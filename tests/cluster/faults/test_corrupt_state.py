@@ -9,6 +9,7 @@ import json
 
 import pytest
 
+from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     GROUP,
@@ -21,6 +22,8 @@ from tests.support.cluster.queries import (
     events,
     group_status,
     last_event_id,
+    peer_contact,
+    placement_reasons,
     reset_cluster,
     until,
     wait_event,
@@ -56,7 +59,7 @@ def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Clus
         assert backup_path in alarms(c, "node2")[code]
         (event,) = [e for e in events(c, "node2") if e["code"] == code]
         assert event["severity"] == "warning" and backup_path in event["text"]
-        assert json.loads((state / name).read_text())["format"] == 1  # rewritten
+        assert json.loads((state / name).read_text())["payload"]  # rewritten
         assert code not in alarms(c, "node1")
     assert (c.directory("node2", "log") / "hbcored.err").read_text().count("failback counts were lost") >= 1
     # The alarm survives a daemon restart, but not a reboot.
@@ -102,3 +105,22 @@ def test_restarted_daemon_with_corrupt_state_adopts_running_resources(cluster: C
     assert len(list(state.glob("state.json.damaged-*"))) == 1
     assert c.hbctl("node1", "alert", "ack", "state.json").code == 0
     assert "state-damaged" not in alarms(c, "node1")
+
+
+@pytest.mark.slow
+def test_pair_with_two_corrupt_states_starts_the_database_only_with_consent() -> None:
+    with DatabaseCluster(PAIR, fencing=False, yaml="profile: vm\n") as c:
+        for node in c.nodes:
+            (c.directory(node, "state") / "state.json").write_bytes(b"{")
+        c.start()
+        until(lambda: "why-state-lost" in placement_reasons(c, "node1") and peer_contact(c, "node1") == "two-way", 60)
+        print(c.hbctl("node1", "status").out)
+        stop = c.hbctl("node1", "group", "stop", GROUP, "--yes")
+        assert stop.code == 0, stop
+        assert c.hbctl("node1", "alert", "ack", "state.json").code != 0
+        assert c.hbctl("node1", "health").code == 2
+        assert c.hbctl("node2", "alert", "ack", "state.json", "--yes").code == 0
+        until(lambda: not any("alarm-state-lost" in alarms(c, node) for node in c.nodes))
+        assert not c.ledger.records()
+        assert c.hbctl("node1", "group", "start", GROUP).code == 0
+        c.wait_serving("node1")

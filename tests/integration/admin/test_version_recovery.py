@@ -28,6 +28,7 @@ from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest, store_prepared
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import (
+    FORMAT,
     ConcurrentChangeError,
     StoredVersion,
     VersionStore,
@@ -77,6 +78,48 @@ def test_version_of_a_release_candidate_keeps_its_overrides(store: VersionStore)
     assert store.find_damaged_number() == 0
     assert store.read_committed().ref == committed
     assert store.read_committed().overrides == (StopOverride("a1", version=1),)
+
+
+@pytest.mark.parametrize("format", [FORMAT, FORMAT + 1], ids=["undecodable", "newer"])
+def test_intact_record_that_cannot_be_decoded_is_never_replaced(store: VersionStore, format: int) -> None:
+    first, files = store.read_committed(), store.read_files()
+    running = commit_change(store)
+    atomic_file.write(store.get_path(2), format, {"from": "the future"})
+    data = store.get_path(2).read_bytes()
+    assert version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running)).failure is not None
+    with pytest.raises(atomic_file.StateFileError):
+        store.commit([first.derive(files, 3.0)], {})
+    with pytest.raises(atomic_file.StateFileError):
+        store.initialize(first, 3.0)
+    assert store.get_path(2).read_bytes() == data and store.list_unreadable() == [2]
+
+
+def test_damaged_records_are_reported_and_kept(store: VersionStore) -> None:
+    running = commit_change(store)
+    store.get_path(2).write_text("damaged")
+    version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running))
+    assert [path.read_text() for path in store.config_dir.glob(".versions/2.*")] == ["damaged"]
+    for number in (1, 2):
+        store.get_path(number).write_text("damaged")
+    assert store.find_damaged_number() == 2
+
+
+def test_damaged_copy_of_ha_cf_still_fixes_the_node_list(store: VersionStore) -> None:
+    accepted = store.read_ha_cf()
+    store.accept_ha_cf(accepted, store.read_committed())
+    (store.config_dir / ".versions/accepted").write_text("damaged")
+    (store.config_dir / "ha.cf").write_text("node n3 n4\n")
+    assert store.read_accepted_ha_cf() == accepted
+
+
+def test_prepared_copy_that_cannot_be_decoded_does_not_prevent_the_commit(store: VersionStore) -> None:
+    edited = b"n1 10.0.0.2/24/lo\n"
+    (store.config_dir / "haresources").write_bytes(edited)
+    version = store.read_committed().derive(store.read_files(), 2.0).ref
+    store.write_prepared("id", version.number, msgspec.msgpack.encode({"from": "the future"}))
+    request = SyncRequest(store.read_committed().ref, step=SyncStep(SyncAction.ADOPT, version, "n1"))
+    assert version_sync.synchronize(store.config_dir, store.config_dir, request).failure is None
+    assert store.read_committed().ref == version
 
 
 @pytest.mark.parametrize("is_edited", [False, True])

@@ -98,4 +98,6 @@ def test_unwritable_disk_loses_nothing_and_is_retried(tmp_path: Path) -> None:
 @pytest.mark.parametrize("content", [b"", b"[1]", b'{"a": "b"}', b'{"\xff": 1}'])
 def test_damaged_file_means_untested(tmp_path: Path, content: bytes) -> None:
     (tmp_path / LAST_SERVED_FILE).write_bytes(content)
-    assert not watch(SingleNode(), tmp_path).list_times()
+    monitor = watch(SingleNode(), tmp_path)
+    assert not monitor.list_times()
+    assert [Path(file.moved_to).read_bytes() for file in monitor.damaged_files] == [content]

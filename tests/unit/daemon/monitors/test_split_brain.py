@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.daemon.monitors import split_brain
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE, SplitBrainMonitor
@@ -16,6 +17,7 @@ from hbcore.host.storage import scsi_reservations
 from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.effects import LogEvent
+from tests.support.engine.single_node import SingleNode
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_storage_fencing
 from tests.support.sim.invariants.majority import MajorityChecker
@@ -82,3 +84,23 @@ def test_node_that_yields_raises_the_alarm_unless_the_disk_shows_its_lockout(
     logged: list[LogEvent] = []
     SplitBrainMonitor(tmp_path, logged.append, asyncio.run).observe(event(90, "node1", "yielded"), engine.state)
     assert [entry.code for entry in logged] == [SPLIT_BRAIN_CODE] * is_raised
+
+
+INTACT = split_brain.STORE.encode(split_brain.STORE.type({GROUP: ClusterEvent(id=1, at=1, node="", code="", text="")}))
+
+
+@pytest.mark.parametrize(
+    "data",
+    [INTACT[:-5], INTACT.replace(b'"format":1', b'"format":99'), INTACT.replace(b"checksum", b"checksun")],
+    ids=["truncated", "newer", "without a checksum"],
+)
+def test_unusable_file_is_kept_and_reported_until_that_is_acknowledged(tmp_path: Path, data: bytes) -> None:
+    (tmp_path / split_brain.SPLIT_BRAIN_FILE).write_bytes(data)
+    for _ in range(2):
+        monitor = SplitBrainMonitor(tmp_path, print, asyncio.run)
+        (file,) = monitor.damaged_files
+        assert file.code in ALARMS and Path(file.moved_to).read_bytes() == data
+    ack = event(file.at_s + 1, "node1", ALARM_ACK_CODE, f"{file.code} {split_brain.SPLIT_BRAIN_FILE}")
+    monitor.observe(ack, SingleNode().engine.state)
+    assert flush_all(30)
+    assert not SplitBrainMonitor(tmp_path, print, asyncio.run).damaged_files

@@ -11,10 +11,10 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.host.storage import node_state
-from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
+from hbcore.model.events import StateConfirmed
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
@@ -139,12 +139,12 @@ def test_home_that_is_rebuilt_from_older_files_declines_a_group_that_they_lack()
 @both_modes
 def test_group_is_not_new_after_every_node_has_lost_its_state_file(nodes: int) -> None:
     sim = start_on_node2(nodes)
-    damaged = [QuarantinedFile("state.json", "state.json.damaged", "checksum")]
     for machine in sim.world.machines:
         machine.power_off()
-        machine.kernel.stored = node_state.replace_lost_state(StoredState(), sim.world.config.groups, damaged)
+        machine.kernel.stored = node_state.replace_lost_state(StoredState(is_lost=True), sim.world.config.groups)
     for number in range(1, nodes + 1):
         boot(sim, number)
+    sim.node(1).send_event(StateConfirmed())
     sim.run(5)
     assert_waits(sim, 1, "why-no-home")
     command(sim, 1, "group-move", "node2")

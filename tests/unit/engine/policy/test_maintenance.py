@@ -71,6 +71,12 @@ def is_guarded(sim: MajoritySim) -> bool:
     return WEB in sim.node(1).kernel.gated_groups
 
 
+def test_maintenance_begins_during_a_rolling_upgrade() -> None:
+    sim = MajoritySim(with_ping_node(database_config(2)))
+    engine(sim, 2).state.version = "later"
+    complete(sim, "maintenance-on")
+
+
 @every_topology
 def test_running_group_in_maintenance_is_not_an_outage(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)

@@ -67,10 +67,10 @@ DAMAGED = {
 
 
 @pytest.mark.parametrize("name", DAMAGED)
-def test_damaged_file_is_quarantined_and_state_is_empty(tmp_path: Path, name: str) -> None:
+def test_damaged_file_is_quarantined_and_state_is_lost(tmp_path: Path, name: str) -> None:
     (tmp_path / "state.json").write_bytes(DAMAGED[name])
     stored, quarantined = node_state.load(tmp_path, NOW)
-    assert stored == StoredState()
+    assert stored == StoredState(is_lost=True)
     assert quarantined is not None and quarantined.code == "state-damaged" and quarantined.reason.isprintable()
     assert (quarantined.path, quarantined.moved_to) == (
         str(tmp_path / "state.json"),
@@ -86,7 +86,10 @@ def test_damaged_file_is_quarantined_and_state_is_empty(tmp_path: Path, name: st
     )
     for lost in ("Group ownership", "settings last agreed", "failback counts"):
         assert lost in message
-    assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # the next load is like a first start
+    again, reported = node_state.load(tmp_path, NOW)  # the first start has failed before it wrote a state
+    assert again.is_lost and reported is not None and reported.moved_to == quarantined.moved_to
+    node_state.save(tmp_path, STORED)
+    assert node_state.load(tmp_path, NOW) == (STORED, None)
 
 
 @pytest.mark.parametrize("payload", [b"7}", b'{"overrides":[{"type":"later-kind","subject":"db"}]}}', b'"\xff"}'])
@@ -213,7 +216,7 @@ def test_random_corruption_never_crashes_or_loads_a_different_state(seed: int) -
         if quarantined is None:
             assert stored == STORED  # harmless corruption, such as whitespace or a repeated key
         else:
-            assert stored == StoredState()
+            assert stored == StoredState(is_lost=True)
             assert Path(quarantined.moved_to).read_bytes() == data
 
 

@@ -1,0 +1,76 @@
+"""A node whose state file was damaged starts no exclusive group until a peer or an operator supplies the state."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.engine import checkpoint
+from hbcore.engine.engine import Engine
+from hbcore.model.effects import StoredState
+from hbcore.model.events import StateConfirmed
+from tests.support.daemon.incidents import check_incidents
+from tests.support.engine.majority import MajoritySim, boot
+from tests.support.sim.configs import build_cluster, with_ping_node
+
+WEB, DB, OTHER_DB = "httpd0", "mysqld1", "mysqld2"
+both_modes = pytest.mark.parametrize("nodes", [2, 3], ids=["pair", "majority"])
+
+
+def restart_with_damage(nodes: int, damaged: int) -> MajoritySim:
+    """Stop DB, and boot all nodes again after the first `damaged` ones have lost their state."""
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, 3, exclusive_groups=2)))
+    sim.run(2)
+    assert sim.node(1).run_command("group-stop", "", DB) == ""
+    sim.run(2)
+    for machine in sim.world.machines:
+        machine.power_off()
+    for machine in sim.world.machines[:damaged]:
+        machine.kernel.stored = StoredState(is_lost=True)
+    boot_all(sim)
+    return sim
+
+
+def boot_all(sim: MajoritySim) -> None:
+    for number in range(1, len(sim.world.machines) + 1):
+        boot(sim, number)
+    sim.run(5)
+
+
+def list_running(sim: MajoritySim) -> list[str]:
+    return [group for group in (WEB, DB, OTHER_DB) if sim.owners(group)]
+
+
+def count_lost(sim: MajoritySim) -> int:
+    return sum(machine.kernel.stored.is_lost for machine in sim.world.machines)
+
+
+@both_modes
+def test_one_intact_peer_supplies_the_state(nodes: int) -> None:
+    sim = restart_with_damage(nodes, nodes - 1)
+    assert (list_running(sim), count_lost(sim)) == ([WEB, OTHER_DB], 0)
+
+
+@both_modes
+def test_nodes_that_have_all_lost_it_wait_for_an_operator_across_reboots(nodes: int) -> None:
+    sim = restart_with_damage(nodes, nodes)
+    assert (list_running(sim), count_lost(sim)) == ([WEB], nodes)
+    for machine in sim.world.machines:
+        machine.power_off()
+    boot_all(sim)
+    assert list_running(sim) == [WEB]
+    engine = sim.node(1).engine
+    assert engine is not None
+    engine.state.extend_steady_state(sim.node(1).now)
+    status = build_status(engine, StatusInputs(), sim.node(1).now)
+    check_incidents(status)
+    assert "alarm-state-lost" in [alarm.code for alarm in status.alarms]
+    assert "why-state-lost" in [reason.code for group in status.groups if group.name == DB for reason in group.reasons]
+    assert Engine.resume(checkpoint.decode(checkpoint.encode(engine.checkpoint()))).state.overrides.is_lost
+
+    assert sim.node(1).run_command("group-stop", "", DB) == ""
+    sim.run(2)
+    sim.node(2).send_event(StateConfirmed())
+    sim.run(5)
+    assert (list_running(sim), count_lost(sim)) == ([WEB, OTHER_DB], 0)
