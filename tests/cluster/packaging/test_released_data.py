@@ -21,6 +21,7 @@ from tests.tools.freeze_release import KINDS, NODES, SAMPLES_DIR, SERVICES
 
 pytestmark = pytest.mark.needs("nft")
 RELEASES = sorted(path.name.removesuffix(".tar.xz") for path in SAMPLES_DIR.glob("*.tar.xz"))
+WITHOUT_HOMES = ("1.0.0rc1", "1.0.0rc2")  # after a clean stop, they reserve a manual group for no node
 WITHOUT_SPLIT_BRAIN_RECORD = ("0.9.0", "1.0.0rc1")
 WITHOUT_LAST_SERVED = (*WITHOUT_SPLIT_BRAIN_RECORD, "1.0.0rc2")
 # The history expires, so the nodes believe that the sample is a minute old.
@@ -83,7 +84,11 @@ def test_stored_data_opens_whole(released: ReleasedCluster) -> None:
     c = released
     recordings = sorted(path.name for path in c.directory("node2", "state").glob("recordings/*.gz"))
     c.start()
-    until(lambda: c.list_running("node2") >= {"app", "db", "web"}, 60, 0.3)
+    until(lambda: c.list_running("node2") >= {"app", "web"}, 60, 0.3)
+    if c.release in WITHOUT_HOMES:  # the changelog's step
+        assert "db" not in c.list_running("node2")
+        c.ask("group move db node2 --yes")
+    until(lambda: "db" in c.list_running("node2"), 30, 0.3)
     check_status(c)
     check_history(c)
     check_recordings(c, recordings)
