@@ -262,6 +262,7 @@ def _build_group(
         source,
         SourceLocation("haresources", group.line),
         title=options.title,
+        id=options.id,
         hooks=options.hooks,
         takeover_delay_ns=MANUAL_TAKEOVER if failover.word == "manual" else failover.delay_ns,
         failback=failback.word != "manual" if failback.word else None,
@@ -537,7 +538,7 @@ def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -
 
 
 def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str, GroupOptions]:
-    """Return the hbcore.yaml options by group name, and report unknown groups and duplicate titles."""
+    """Return the hbcore.yaml options by group name, and report unknown groups, and duplicate titles and IDs."""
     names = [g.name for g in parsed.groups]
     for options in parsed.yaml.groups:
         if options.group not in names and not parsed.haresources_failed:
@@ -555,6 +556,11 @@ def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str
             report.error(
                 options.title_line, "yaml-group-name-duplicate", other=other, group=options.group, title=options.title
             )
+    with_id = {options.group: options for options in parsed.yaml.groups if options.id}
+    group_by_id = {name: name for name in names if name not in with_id}
+    for name, options in with_id.items():
+        if (other := group_by_id.setdefault(options.id, name)) != name:
+            report.error(options.line, "yaml-group-id-duplicate", other=other, group=name, id=options.id)
     return {options.group: options for options in parsed.yaml.groups}
 
 

@@ -95,6 +95,7 @@ def _build_group() -> Schema:
     return _record(
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
+        id=_SCALAR,
         prefer=_ref("nodes"),
         prefers_apart=_one_or_list(_SCALAR),
         starts_after=_one_or_list(_SCALAR),

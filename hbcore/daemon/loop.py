@@ -150,7 +150,6 @@ class DaemonLoop:
         )
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
-        stored = node_state.replace_lost_state(stored, config.groups, self._inputs.damaged_files)
         self._records = RecordStore(self._runtime)
         now = clock.now_ns()
         self._engine = Engine(

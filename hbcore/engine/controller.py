@@ -593,7 +593,7 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif state.is_omitted(group.name):
         _stop_unowned(state, group, Blocker.OMITTED, now_ns)
-    elif home.must_stop(state, group, now_ns):
+    elif not home.permits(state, group, state.node_name, now_ns):
         _stop_unowned(state, group, Blocker.NOT_HOME, now_ns)
     elif group.exclusive and delayed_takeover.is_waiting(state, group, now_ns):
         _stop_unowned(state, group, Blocker.TAKEOVER_SCHEDULED, now_ns)

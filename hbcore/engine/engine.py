@@ -338,6 +338,7 @@ class Engine:
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         relay_departures(self.state, now_ns)
+        home.decline_inherited(self.state, now_ns)
         deferred_commands.advance(self.state, self.pending_commands, now_ns)
         effects += replication.advance(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)

@@ -198,7 +198,7 @@ class EngineState:
         damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
             it is set only in the copy of the state from which a preview is made.
         unbound_groups: The groups that may leave their homes. This too is set only for a preview.
-        confirmed_homes: By group identity, the version of the home that the peers or an operator have confirmed.
+        confirmed_homes: By group ID, the version of the home that the peers or an operator have confirmed.
         has_compared_homes: This node has compared homes with a majority since it was installed. It is stored.
         deferred_commands: By node, the command that goes on once that node has been fenced.
         placement_cache: Set only during one pass over the groups, in which related groups share one placement.

@@ -535,6 +535,7 @@ class GroupDef(Struct, frozen=True):
     accepts_local_data: bool = False  # its databases need not have their data on its storage
     accepts_hidden_files: bool = False  # a new disk need not have the files that are on its mount point
     accepts_late_mount: bool = False  # a service may precede a mount
+    id: str = ""  # the key of that name in hbcore.yaml; see `hbcore.model.group_identity`
 
     @property
     def display_name(self) -> str:
@@ -653,6 +654,7 @@ class GroupDef(Struct, frozen=True):
                         "no-disk-claim": not self.claims_disks,
                         "accept-unfenced-disk": self.accepts_unfenced_disk,
                         "accept-local-data": self.accepts_local_data,
+                        "id": self.id,
                     }
                 ),
             }

@@ -56,7 +56,7 @@ class SyncStep(Struct, frozen=True):
 
     @property
     def is_new_edit(self) -> bool:
-        """True for a proposal, unless one of the newest versions has these contents, and so has matched the groups."""
+        """True for a proposal, unless one of the newest versions has these contents, and so has their overrides."""
         return bool(self.parents) and ConfigVersion(self.parents[0].number, self.version.digest) not in self.parents
 
 
@@ -99,7 +99,7 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
     for peer in newer:
         if not peer.is_witness:  # unlike a heartbeat, a fetch also brings the author and the edits of ha.cf
             steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
-        # Edited files lack the identities of their groups, which arrive with the overrides.
+        # Edited files lack the overrides that were committed with the version, such as the removal of a home.
         has_files = peer.version.digest == local.files_digest and peer.has_same_overrides
         if peer.version.digest == local.version.digest or has_files:
             steps.append(SyncStep(SyncAction.ADOPT, peer.version, peer.node))
@@ -107,7 +107,7 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
     is_unanimous = len(nodes) == node_count and all(_supports(node, local.proposal.digest) for node in nodes)
     # Nobody could fetch a version that only a witness has.
     has_source = not local.is_witness or any(not peer.is_witness and not peer.proposal.digest for peer in peers)
-    # The groups are matched with those of the newest version, so an outdated node leaves the commit to another.
+    # A version's overrides follow from the newest version, so an outdated node leaves the commit to another.
     is_committed = any(peer.version.digest == local.files_digest for peer in newer)
     if is_unanimous and has_source and not steps and not is_committed:
         parents = merge_lineages(node.version for node in nodes)
@@ -121,7 +121,7 @@ def list_recovery_steps(local: NodeVersion, peers: Sequence[NodeVersion], newest
     servers = [local, *(peer for peer in peers if not peer.is_witness)]
     if local.is_witness or any(server.version.number >= newest.number for server in servers):
         return []
-    # The identities of edited groups follow from the previous version, as they do for a proposal.
+    # The overrides of edited files follow from the previous version, as they do for a proposal.
     has_files = newest == ConfigVersion(local.version.number + 1, local.files_digest)
     return [SyncStep(SyncAction.RECOVER, newest, parents=(local.version,) if has_files else ())]
 

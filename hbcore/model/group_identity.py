@@ -1,127 +1,175 @@
-"""Decide which groups of a new configuration continue those of the previous one (docs/decisions/0061).
+"""The IDs of groups, and the edits that would part a service from its stop or its home (docs/decisions/0061).
 
-The files have no field for a group's identity. A *binding*, which is an override, therefore gives an identity to each
-combination of a first resource and a display name. Without one, the first resource is the identity.
+A stop, a pin and a home are stored under the group's ID. That is its `id` in hbcore.yaml, or else its first resource.
+Groups of two versions are the same if their IDs are; nothing is matched by similarity. Where an edit looks as if it
+had changed an ID by mistake, it is refused, because a wrong guess would start a database on the wrong node.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import product
-
-from msgspec import Struct
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from hbcore.model.config import GroupDef
-from hbcore.model.override import IdentityOverride, Override
+from hbcore.model.override import (
+    HomeOverride,
+    IdentityOverride,
+    MaintenanceOverride,
+    Override,
+    PinOverride,
+    StopOverride,
+)
+
+NEEDS_ID = "change-needs-id"
+STARTS_STOPPED = "change-starts-stopped"
+LEAVES_HOME = "change-leaves-home"
+OTHER_HOME = "change-other-home"
+REPLACED = "change-group-replaced"
+CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, REPLACED)
 
 
-class MatchConflict(Struct, frozen=True):
-    """A new definition with the first resource of the `previous` group, although the names say that it is another."""
+class EditConflict(NamedTuple):
+    """Why an edit is refused, as one of CONFLICT_CODES with the arguments of its message."""
 
-    group: GroupDef
-    previous: GroupDef
-
-
-class GroupMatch(Struct, frozen=True):
-    """The result of `match_groups`.
-
-    Attributes:
-        predecessors: The previous `GroupDef.name` of each group that continues, by its new one.
-        conflict: The first ambiguity, if any. `predecessors` resolves it by display name.
-    """
-
-    predecessors: dict[str, str]
-    conflict: MatchConflict | None = None
+    code: str
+    args: dict[str, str]
 
 
-def match_groups(
-    old: Sequence[GroupDef], new: Sequence[GroupDef], known: Mapping[str, str] | None = None
-) -> GroupMatch:
-    """Match groups by display name, then by first resource, and those with manual failover also by a service.
-
-    `known` has the predecessors that a command states.
-    """
-    predecessors = dict(known or {})
-    candidates = {group.name: group for group in old if group.name not in predecessors.values()}
-    by_title = {group.title: group for group in candidates.values() if group.title}
-    unmatched = [group for group in new if group.name not in predecessors]
-    predecessors |= {group.name: by_title[group.title].name for group in unmatched if group.title in by_title}
-    conflict = None
-    for group in unmatched:
-        namesake = by_title.get(group.title)
-        previous = candidates.get(group.name)
-        if previous is None or previous is namesake:
-            continue
-        is_taken = previous.name in predecessors.values()
-        if namesake is None and not is_taken:
-            predecessors[group.name] = previous.name
-        # Named groups may exchange addresses. If the services stay with the address, the names were exchanged instead.
-        elif namesake is None or not is_taken or group.services == previous.services != namesake.services:
-            conflict = conflict or MatchConflict(group, previous)
-    # As a new group, it would start on its preferred node instead of its home.
-    for group, previous in product(new, old):
-        are_unmatched = group.name not in predecessors and previous.name not in predecessors.values()
-        is_manual = group.has_manual_failover or previous.has_manual_failover
-        if are_unmatched and is_manual and group.movable_services & previous.movable_services:
-            predecessors[group.name] = previous.name
-    return GroupMatch(predecessors, conflict)
+# -- IDs ---------------------------------------------------------------------------------------------------------------
 
 
 def resolve_identities(groups: Iterable[GroupDef], overrides: Iterable[Override]) -> dict[str, str]:
-    """Return the identity of each group, by `GroupDef.name`. No two are equal, even after histories have diverged."""
-    bindings = _index_bindings(overrides)
+    """Return the ID of each group, by `GroupDef.name`. No two are equal.
+
+    Release 1.0.0 had no `id`. It gave a group that was added or edited an ID by an `IdentityOverride`, and stored the
+    group's stop and home under that. Such a binding stands in for the key until a command has written it. Storing those
+    overrides anew is no alternative: a node that still runs 1.0.0 would lose them. For the same reason, the result
+    for groups without the key must remain exactly that of 1.0.0.
+    """
+    groups = tuple(groups)
+    stored = (override for override in overrides if isinstance(override, IdentityOverride))
+    bindings = {item.subject: item for item in sorted(stored, key=lambda item: (item.version, item.content))}
+    identities = {group.name: group.id for group in groups if group.id}
     claims = {}
     for group in groups:
-        subject = _compute_subject(group)
-        claims[group.name] = bindings.get(subject) or IdentityOverride(subject, group.name)
-    identities: dict[str, str] = {}
+        if not group.id:
+            subject = _hash(group.name, group.title)[:12]
+            claims[group.name] = bindings.get(subject) or IdentityOverride(subject, group.name)
     for name, binding in sorted(claims.items(), key=lambda claim: -claim[1].version):
-        is_usable = binding.identity not in identities.values()
-        identities[name] = binding.identity if is_usable else binding.subject
+        identities[name] = binding.subject if binding.identity in identities.values() else binding.identity
     return identities
 
 
-def derive_bindings(
-    old: Sequence[GroupDef],
-    new: Sequence[GroupDef],
-    predecessors: Mapping[str, str],
-    overrides: Sequence[Override],
-    parent_number: int,
-) -> tuple[Override, ...]:
-    """Return the bindings to commit with a new version. Equal arguments give equal results on every node.
+def find_predecessors(
+    old: Sequence[GroupDef], new: Sequence[GroupDef], overrides: Sequence[Override]
+) -> dict[str, str]:
+    """Return the previous `GroupDef.name` of each group whose ID is in both versions, by its new one."""
+    names = {identity: name for name, identity in resolve_identities(old, overrides).items()}
+    return {name: names[identity] for name, identity in resolve_identities(new, overrides).items() if identity in names}
 
-    Args:
-        old: The groups of the parent version.
-        new: Those of the new version.
-        predecessors: See `GroupMatch`.
-        overrides: Those that this node has, including the parent's bindings.
-        parent_number: The number of the parent version.
+
+def choose_identity(group: GroupDef, version_number: int, used: Collection[str]) -> str:
+    """Return an ID for a group that is added to this version. A preview and its change get the same one."""
+    while (identity := f"{group.title or 'group'}-{_hash(group.name, str(version_number))[:6]}") in used:
+        version_number += 1
+    return identity
+
+
+def _hash(*words: str) -> str:
+    return hashlib.sha256(ascii(words).encode()).hexdigest()
+
+
+# -- Edits -------------------------------------------------------------------------------------------------------------
+
+
+class _GroupState(NamedTuple):
+    """A definition, with what the operator has said about the group."""
+
+    definition: GroupDef
+    identity: str
+    is_stopped: bool
+    is_pinned: bool
+    is_frozen: bool
+    home: str
+
+    @property
+    def has_home(self) -> bool:
+        return self.definition.has_manual_failover and bool(self.home)
+
+
+def find_edit_conflict(
+    old: Sequence[GroupDef], new: Sequence[GroupDef], overrides: Sequence[Override]
+) -> EditConflict | None:
+    """Return why replacing the `old` groups with the `new` ones could start what is stopped, or move what has a home.
+
+    `overrides` are as they are stored, which is by ID. The result is None if the edit can do neither.
     """
-    identities = resolve_identities(old, overrides)
-    known = _index_bindings(overrides)
-    bindings = []
-    for group in new:
-        subject = _compute_subject(group)
-        binding = known.get(subject) or IdentityOverride(subject, group.name)
-        if group.name in predecessors:
-            identity = identities[predecessors[group.name]]
-        elif binding.version > parent_number:  # a version that this node lacks has added the group already
-            identity = binding.identity
-        else:
-            identity = f"{parent_number + 1}-{subject}"
-        if identity != binding.identity:
-            binding = IdentityOverride(subject, identity, version=max(parent_number, binding.version) + 1)
-        if binding.version:
-            bindings.append(binding)
-    return tuple(bindings)
+    before = {state.identity: state for state in _read_states(old, overrides)}
+    after = {state.identity: state for state in _read_states(new, overrides)}
+    for previous in before.values():
+        successor = after.get(previous.identity)
+        lost = previous.definition.movable_services
+        is_kept = False
+        if successor is not None:
+            lost -= successor.definition.movable_services
+            # Without the key, an old binding can pass the ID to another line, although the group's own is unchanged.
+            is_kept = bool(successor.definition.id) or successor.definition.name == previous.definition.name
+        if is_kept and not lost:
+            continue  # the usual case, in which no pair of groups needs to be compared
+        for group in after.values():
+            origin = before.get(group.identity)
+            taken = lost & group.definition.movable_services
+            if origin is not None:
+                taken -= origin.definition.movable_services
+            code = "" if is_kept else _check_replacement(previous, group, is_added=origin is None)
+            if not code and taken:
+                code = _check_transfer(previous, group, is_added=origin is None)
+            if code:
+                names = {"group": group.definition.display_name, "other": previous.definition.display_name}
+                needed = {"resource": group.definition.name, "id": previous.identity} if code == NEEDS_ID else {}
+                return EditConflict(code, names | needed)
+    return None
 
 
-def _index_bindings(overrides: Iterable[Override]) -> dict[str, IdentityOverride]:
-    """Return the binding that replication would keep for each subject."""
-    bindings = (override for override in overrides if isinstance(override, IdentityOverride))
-    return {binding.subject: binding for binding in sorted(bindings, key=lambda item: (item.version, item.content))}
+def _read_states(groups: Sequence[GroupDef], overrides: Sequence[Override]) -> Iterator[_GroupState]:
+    identities = resolve_identities(groups, overrides)
+    stops = {item.subject for item in overrides if isinstance(item, StopOverride)}
+    pins = {item.subject for item in overrides if isinstance(item, PinOverride) and not item.temporary}
+    frozen = {item.subject for item in overrides if isinstance(item, MaintenanceOverride)}  # by first resource
+    homes = {item.subject: item.node for item in overrides if isinstance(item, HomeOverride)}
+    for group in groups:
+        key = identities[group.name]
+        yield _GroupState(group, key, key in stops, key in pins, group.name in frozen, homes.get(key, ""))
 
 
-def _compute_subject(group: GroupDef) -> str:
-    return hashlib.sha256(ascii((group.name, group.title)).encode()).hexdigest()[:12]
+def _check_replacement(dropped: _GroupState, group: _GroupState, *, is_added: bool) -> str:
+    """Return the code of the reason why `group` may not appear in the edit that drops the other one, or ""."""
+    old, new = dropped.definition, group.definition
+    is_held = dropped.is_stopped or dropped.has_home or dropped.is_frozen
+    if old.name != new.name:
+        shares_address = not {item.ip for item in old.addresses}.isdisjoint(item.ip for item in new.addresses)
+        shares_service = not old.movable_services.isdisjoint(new.movable_services)
+        is_similar = shares_address or shares_service or old.display_name == new.display_name
+        return NEEDS_ID if is_added and is_held and is_similar else ""
+    if is_held or dropped.is_pinned:
+        return NEEDS_ID
+    return REPLACED if is_added and would_inherit_node(old, new) else ""
+
+
+def would_inherit_node(old: GroupDef, new: GroupDef) -> bool:
+    """True if `new` must not take the place of the unrelated group `old`, which has its ID or its first resource.
+
+    The engine would see an edit of a running group, and start the added services on whichever node runs that.
+    """
+    return new.has_manual_failover and not new.movable_services <= old.movable_services
+
+
+def _check_transfer(donor: _GroupState, group: _GroupState, *, is_added: bool) -> str:
+    """Return the code of the reason why `group` may not take a service from `donor`, or ""."""
+    if donor.is_stopped and not group.is_stopped:
+        return STARTS_STOPPED
+    if not group.definition.has_manual_failover:
+        return LEAVES_HOME if donor.has_home else ""
+    has_data = donor.definition.exclusive or donor.definition.has_manual_failover
+    return OTHER_HOME if has_data and not is_added and group.home != donor.home else ""  # an added one has no home

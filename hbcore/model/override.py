@@ -231,7 +231,10 @@ class OmissionOverride(OverrideBase, frozen=True, tag="omitted"):
 
 
 class IdentityOverride(OverrideBase, frozen=True, tag="identity"):
-    """The identity of a group (`hbcore.model.group_identity`). The subject is a hash of the group's names."""
+    """The ID that release 1.0.0 has bound to a group, and that no later one sets (`hbcore.model.group_identity`).
+
+    The subject is a hash of the group's first resource and display name.
+    """
 
     identity: _Name
 

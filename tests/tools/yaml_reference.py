@@ -228,6 +228,11 @@ def _render_group_table() -> str:
             NO_DEFAULT,
             "A display name, which commands and constraints also accept",
         ),
+        "id": (
+            "word",
+            "first resource",
+            "The [ID](changes.md#the-id-of-a-group) to which its stop, pin and home belong. Commands write it",
+        ),
         "prefer": (
             "list of nodes",
             "order in ha.cf",

@@ -6,7 +6,8 @@ calls to the nodes. There, the helper process `hbcore.admin.worker` validates th
 `version_sync`.
 
 `commit_checks` are shared with manual edits. `local_change` covers a change that does not involve the other nodes.
-`identities` matches the new groups with the old ones, and `two_versions` commits a change that must stop groups first.
+`identities` derives the overrides that go with a version, `new_keys` guards a rolling upgrade, and `two_versions`
+commits a change that must stop groups first.
 
 `adoption` decides what happens to the existing copies of the services that a change adds, and `adoption_step` does that
 before the change is written. Before that, `check_trial` runs the health checks that a command adds.

@@ -31,11 +31,12 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
     """Where groups run before and after a change.
 
     Attributes:
-        owners: The node on which each group will run, by group ID. Nothing of a group without one is stopped.
+        owners: The node on which each group will run, by `GroupDef.name`. Without one, nothing is stopped.
         running: The groups that the cluster runs now, with their old definitions, by node.
         frozen_nodes: The nodes on which nothing may be stopped.
         is_joining: The resources are new only to the inspected nodes, which join a running cluster.
         old_devices: The device that the cluster has mounted so far, by mount point.
+        homeless: The groups that will wait for a home. hbcored would stop whatever it finds of them.
     """
 
     owners: Mapping[str, str]
@@ -43,6 +44,7 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
     frozen_nodes: Collection[str] = ()
     is_joining: bool = False
     old_devices: Mapping[str, str] = {}
+    homeless: Collection[str] = ()
 
     @classmethod
     def from_status(cls, status: ClusterStatus, groups: Sequence[GroupDef]) -> ClusterPlacement:
@@ -295,6 +297,9 @@ class _AdoptionPlanner:
             yield make_warning("adopt-state-unknown")
         if copy.is_unit_unknown:
             yield replace(make_warning("adopt-unit-unknown"), severity="note")
+        if group.name in self._placement.homeless and node in self._found_on[ref]:
+            yield replace(make_warning("adopt-no-home", node=node, group=group.display_name), severity="error")
+            return
         if not self._is_surplus(ref, node):
             return
         if owner is None:

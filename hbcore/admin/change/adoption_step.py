@@ -45,7 +45,8 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
         return _add_warning(plan, make_message("adopt-skipped", resources=", ".join(names)))
     nodes = parse_draft(draft.after).resource_nodes
     copies = _inspect_nodes(inspection, nodes, context, rollout)
-    planned = adoption.plan_adoption(inspection, copies, _predict_placement(rollout.status, plan.preview, old_groups))
+    placement = _predict_placement(rollout.status, plan.preview, old_groups)
+    planned = adoption.plan_adoption(inspection, copies, replace(placement, homeless=draft.homeless_groups))
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         if not planned.requests:

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import commit_checks, identities, shared_secrets
+from hbcore.admin.change import commit_checks, identities, new_keys, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
@@ -34,6 +34,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import store_prepared
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.engine.policy.constraints import sort_primaries_first
 from hbcore.host.storage import node_state
@@ -54,8 +55,8 @@ from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor, is_compatible
 from hbcore.model.effects import StoredState
 from hbcore.model.group_change import has_same_resources, is_structural
-from hbcore.model.group_identity import GroupMatch
-from hbcore.model.override import Override
+from hbcore.model.group_identity import find_edit_conflict, find_predecessors
+from hbcore.model.override import HomeOverride, Override
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
 from hbcore.paths import get_config_dir, get_state_dir
 
@@ -65,7 +66,7 @@ class EditPolicy(Enum):
 
     REFUSE = auto()
     COMMIT = auto()  # this node's edits are part of the change
-    FORCE = auto()  # like COMMIT, but also replaces diverged versions, and may take a virtual IP away from a check
+    FORCE = auto()  # like COMMIT, but replaces diverged versions, and skips `checked_addresses` and `new_keys`
 
 
 class Changeset(Struct, frozen=True):
@@ -89,7 +90,7 @@ class Changeset(Struct, frozen=True):
         lost_number: The number of a newer version that this node has heard of but lacks; 0 if there is none.
         restore: If the change is an undo, the overrides and locations that it restores.
         undo_record: See `StoredVersion.undo_record`.
-        known_predecessors: The `GroupMatch.predecessors` that the command states, and that need no matching.
+        names_homes: The command gives the groups that it adds their first home; see `first_homes`.
         concerned: The groups that an intermediate version must omit first (`hbcore.admin.change.two_versions`).
         omitted: If this is that intermediate version, those groups.
         resumed: The groups that `parent` omits. They may start again with this change.
@@ -111,7 +112,7 @@ class Changeset(Struct, frozen=True):
     lost_number: int = 0
     restore: tuple[StateChange, ...] = ()
     undo_record: str = ""
-    known_predecessors: Mapping[str, str] | None = None
+    names_homes: bool = False
     concerned: tuple[str, ...] = ()
     omitted: tuple[str, ...] = ()
     resumed: tuple[str, ...] = ()
@@ -147,9 +148,37 @@ class Changeset(Struct, frozen=True):
         return self.is_structural or bool(self.superseded)
 
     @property
-    def group_match(self) -> GroupMatch:
-        """Which of the new groups continue which of the old ones."""
-        return identities.match_files(self.before, self.after, self.known_predecessors)
+    def predecessors(self) -> dict[str, str]:
+        """The previous `GroupDef.name` of each group that keeps its ID, by its new one."""
+        old, new = parse_draft(self.before).groups, parse_draft(self.after).groups
+        return find_predecessors(old, new, list_overrides(self.store))
+
+    @property
+    def first_homes(self) -> dict[str, str]:
+        """The home of each added group with manual failover: its preferred node, or that of the group it runs with."""
+        if not self.names_homes or self.has_errors or not self._commits_overrides(self.store.read_committed()):
+            return {}
+        groups = {group.name: group for group in parse_draft(self.after).groups}
+        overrides = identities.read_overrides(self.store.read_committed())
+        overrides.configure(tuple(groups.values()), ())
+        homes = {}
+        for name in groups.keys() - self.predecessors.keys():
+            if not groups[name].has_manual_failover:
+                continue
+            primary = groups[name]
+            while primary.runs_with:
+                primary = groups[primary.runs_with[0]]
+            home = overrides.get(HomeOverride, primary.name) if primary.has_manual_failover else None
+            shown = self.rollout.groups.get(primary.name) if self.rollout else None
+            node = home.node if home is not None else shown.node if shown is not None else ""
+            homes[name] = node if node and primary.name != name else primary.prefer[0]
+        return homes
+
+    @property
+    def homeless_groups(self) -> set[str]:
+        """The groups that, according to `effects`, will wait for an operator to name their home."""
+        code = f"why-{Blocker.NO_HOME}"
+        return {effect.subject for effect in self.effects if effect.message and effect.message.code == code}
 
     @property
     def removed_groups(self) -> list[str]:
@@ -159,7 +188,7 @@ class Changeset(Struct, frozen=True):
     @property
     def deleted_groups(self) -> list[str]:
         """The groups that end with this change."""
-        return sorted(parse_draft(self.before).display_names.keys() - self.group_match.predecessors.values())
+        return sorted(set(self.removed_groups) - set(self.predecessors.values()))
 
     @property
     def new_addresses(self) -> list[Address]:
@@ -221,18 +250,21 @@ class Changeset(Struct, frozen=True):
         return ProposedGroups(
             config.groups,
             config.auto_failback,
-            self.group_match.predecessors,
+            self.predecessors,
             parent=self.parent if self.is_structural else None,
             superseded=self.superseded,
         )
 
     def _derive_overrides(self, head: StoredVersion, author: str = "") -> tuple[Override, ...]:
         """Return the new version's `overrides`."""
-        if not is_host_config(self.store.config_dir):
+        if not self._commits_overrides(head):
             return head.overrides
-        if self.rollout is None and not head.overrides and node_state.peek(get_state_dir()) == StoredState():
-            return ()  # hbcored has never run here, and must accept the identities of the cluster that it joins
-        return identities.derive_overrides(head, self.after, self.group_match.predecessors, self.restore, author)
+        return identities.derive_overrides(head, self.after, self.first_homes, self.restore, author)
+
+    def _commits_overrides(self, head: StoredVersion) -> bool:
+        """False for files that hbcored has never run with here. They must not change the homes of a cluster to join."""
+        has_run = self.rollout is not None or bool(head.overrides) or node_state.peek(get_state_dir()) != StoredState()
+        return has_run and is_host_config(self.store.config_dir)
 
     def record_changes(self) -> str:
         """Return the `undo_record` for the groups that the change removes or, according to `effects`, moves."""
@@ -251,7 +283,7 @@ class Changeset(Struct, frozen=True):
             for change in list_changes(before, after)
             if change.subject not in removed or change.before != change.after
         ]
-        for name, old_name in self.group_match.predecessors.items():
+        for name, old_name in self.predecessors.items():
             # Its return must not override a later move.
             if old_name in removed and (SettingKind.LOCATION, old_name) in before:
                 pin = before.get((SettingKind.PIN, old_name), Setting())
@@ -492,17 +524,20 @@ class Changeset(Struct, frozen=True):
     def _list_disturbed_groups(self, rollout: Rollout) -> dict[str, PlannedEffect | None]:
         """Return the groups that start, and the running ones that change or move, each with its move, if any.
 
-        A failback that has a delay is not included, as it may be minutes away.
+        A failback that has a delay is not included, as it may be minutes away. Nor is a start that waits for a home.
         """
         before = {group.name: group for group in parse_draft(self.before).groups}
         running = {name for name, group in rollout.groups.items() if group.state in ("started", "starting")}
         moves = {effect.subject: effect for effect in self.effects if effect.kind == "move" and not effect.group}
         starts = {effect.subject for effect in self.effects if effect.kind == "start" and not effect.group}
         disturbed: dict[str, PlannedEffect | None] = {}
+        waiting = self.homeless_groups - running
         # A dependent that restarts may not even have stopped until its primary has applied the change.
         for group in sort_primaries_first(parse_draft(self.after).groups):
             old = before.get(group.name)
-            if old is None or group.name in starts:
+            if group.name in waiting or (old is None and waiting & {*group.runs_with, *group.starts_after}):
+                waiting.add(group.name)
+            elif old is None or group.name in starts:
                 disturbed[group.name] = None
             elif group.name in moves and not group.failback_delay_ns:
                 disturbed[group.name] = moves[group.name]
@@ -528,7 +563,6 @@ def prepare(
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
-    predecessors: Mapping[str, str] | None = None,
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
@@ -546,7 +580,6 @@ def prepare(
         ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
         edited: See `Changeset.edited`.
         policy: What to do about manual edits and diverged versions in a running cluster.
-        predecessors: See `Changeset.known_predecessors`.
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
@@ -566,6 +599,8 @@ def prepare(
     if has_changes and node_change is None and is_host_config(config_dir):
         forces_nodes = local_only and policy is EditPolicy.FORCE and not service.find_pid()
         refuse_if(commit_checks.check_members(store, after, forces_nodes=forces_nodes))
+    if has_changes and policy is not EditPolicy.FORCE and (daemon := rollout or find_daemon(config_dir)):
+        new_keys.require_upgraded(daemon.status, before, after)
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -589,12 +624,13 @@ def prepare(
         ha_cf=ha_cf,
         edited=edited,
         parent=head.ref,
-        known_predecessors=predecessors,
     )
     if has_changes and not draft.has_errors:
-        error = commit_checks.check_groups(store, before, after, predecessors, is_forced=policy is EditPolicy.FORCE)
+        error = commit_checks.check_groups(store, before, after, is_forced=policy is EditPolicy.FORCE)
         if error is not None:
             raise ControlError.from_message(error)
+        if conflict := find_edit_conflict(parse_draft(before).groups, parse_draft(after).groups, list_overrides(store)):
+            raise ControlError(conflict.code, **conflict.args)
     if rollout is not None and policy is not EditPolicy.FORCE:
         _require_common_base(draft, rollout, head)
     if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
@@ -625,6 +661,12 @@ def _make_conflict_error(head: StoredVersion) -> ControlError:
 def is_host_config(config_dir: Path) -> bool:
     """True if this host's hbcored uses the directory."""
     return config_dir.resolve() == get_config_dir().resolve()
+
+
+def list_overrides(store: VersionStore) -> tuple[Override, ...]:
+    """Return the overrides that apply to the groups in the store's directory."""
+    head = store.read_committed()
+    return identities.read_overrides(head).all() if is_host_config(store.config_dir) else head.overrides
 
 
 def find_daemon(config_dir: Path) -> Rollout | None:

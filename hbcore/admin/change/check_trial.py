@@ -94,7 +94,7 @@ def list_trials(draft: Changeset, owners: Mapping[str, str], adopted: Mapping[Re
     old_config = parse_draft(draft.before)
     new_config = parse_draft(draft.after)
     old_groups = {group.name: group for group in old_config.groups}
-    predecessors = draft.group_match.predecessors
+    predecessors = draft.predecessors
     new_ips = new_config.virtual_ips - old_config.virtual_ips
     trials: dict[tuple[_Behavior, tuple[str, ...]], CheckTrial] = {}  # groups can share a check
     for group in new_config.groups:

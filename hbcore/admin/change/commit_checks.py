@@ -5,9 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change, identities
+from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.check import members
 from hbcore.api.errors import make_message
@@ -16,7 +14,6 @@ from hbcore.api.schema.replication import NodeChange
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
 from hbcore.model.config import Problem
-from hbcore.model.group_identity import match_groups
 
 
 def check_members(
@@ -40,7 +37,6 @@ def check_groups(
     store: VersionStore,
     before: FileContents,
     after: FileContents,
-    predecessors: Mapping[str, str] | None = None,
     *,
     is_forced: bool = False,
 ) -> Message | None:
@@ -50,19 +46,11 @@ def check_groups(
         store: This node's version store.
         before: The committed files.
         after: The new files, which must be valid.
-        predecessors: The `GroupMatch.predecessors` that a command states.
         is_forced: The change may take a virtual IP away from a health check.
     """
     if not is_forced and (error := checked_addresses.find_error(store, before, after)):
         return error
-    old = parse_draft(before)
-    new = parse_draft(after)
-    match = match_groups(old.groups, new.groups, predecessors)
-    if conflict := identities.describe_conflict(match):
-        return conflict
-    if error := identities.check_homes(store.read_committed(), old.groups, new.groups, match.predecessors):
-        return error
-    return dependent_storage.find_error(old, new)
+    return dependent_storage.find_error(parse_draft(before), parse_draft(after))
 
 
 def check_manual_edit(store: VersionStore, committed: FileContents, files: FileContents) -> Message | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
@@ -40,7 +40,7 @@ def plan_file_change(
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
     restore: tuple[StateChange, ...] = (),
-    predecessors: Mapping[str, str] | None = None,
+    names_homes: bool = False,
     try_checks: bool = False,
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
@@ -53,7 +53,7 @@ def plan_file_change(
         edited: See `Changeset.edited`.
         policy: See `changeset.prepare`.
         restore: See `Changeset.restore`.
-        predecessors: See `Changeset.known_predecessors`.
+        names_homes: See `Changeset.names_homes`.
         try_checks: Refuse a new health check that fails on its running service; see `check_trial`.
 
     Raises:
@@ -70,11 +70,10 @@ def plan_file_change(
             ha_cf=change,
             edited=edited,
             policy=policy,
-            predecessors=predecessors,
         )
         prepared = two_versions.add_concerned(prepared)
         prepared = two_versions.add_resumed(prepared, policy)
-        return msgspec.structs.replace(prepared, restore=restore)
+        return msgspec.structs.replace(prepared, restore=restore, names_homes=names_homes)
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft), *_list_outcomes(draft)]
@@ -182,6 +181,8 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     ha_cf_bases = [result.ha_cf_base for result in affected] if draft.ha_cf else []
     steps = [make_message("review-reload", node=node) for node in stale_nodes]
     steps += [make_message("review-supersedes", version=version.number) for version in draft.superseded]
+    new_names = parse_draft(draft.after).display_names
+    steps += [make_message("review-first-home", group=new_names[name], node=n) for name, n in draft.first_homes.items()]
     if draft.lost_number and not draft.superseded:
         steps.append(make_message("review-continues-without", version=draft.lost_number))
     base = compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases)
@@ -195,7 +196,7 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         deletes=draft.deleted_groups,
         down=draft.down_nodes,
         effects=list(draft.effects),
-        display_names=old_names | running_names | parse_draft(draft.after).display_names,
+        display_names=old_names | running_names | new_names,
         steps=steps,
         assumption=assumption,
         settings=list_setting_changes(draft.before, draft.after),

@@ -3,102 +3,28 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema.base import Message
+from hbcore.api.errors import ControlError
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import GroupDef
-from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
+from hbcore.model.group_identity import REPLACED, find_predecessors, resolve_identities, would_inherit_node
 from hbcore.model.omission import derive_omissions
-from hbcore.model.override import HomeOverride, Override, Tombstone
-from hbcore.model.undo import Setting, SettingKind, StateChange
+from hbcore.model.override import HomeOverride, IdentityOverride, Override, Tombstone
+from hbcore.model.undo import StateChange
 from hbcore.paths import get_state_dir
-
-
-def match_files(before: FileContents, after: FileContents, known: Mapping[str, str] | None = None) -> GroupMatch:
-    """Apply `match_groups` to the groups in these files."""
-    return match_groups(parse_draft(before).groups, parse_draft(after).groups, known)
-
-
-def describe_conflict(match: GroupMatch) -> Message | None:
-    """Return the refusal of an ambiguous edit, or None if it is not ambiguous."""
-    if match.conflict is None:
-        return None
-    group = match.conflict.group
-    previous = match.conflict.previous.display_name
-    return make_message("change-group-ambiguous", line=group.location.line, resource=group.name, previous=previous)
-
-
-def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, str]:
-    """Return the `GroupMatch.predecessors` of the groups that a rollback to `target` keeps."""
-    current = resolve_identities(parse_draft(head.files).groups, read_overrides(head).all())
-    names = {identity: name for name, identity in current.items()}
-    earlier = resolve_identities(parse_draft(target.files).groups, target.overrides)
-    return {name: names[identity] for name, identity in earlier.items() if identity in names}
-
-
-def list_returning_groups(head: StoredVersion, target: StoredVersion) -> tuple[StateChange, ...]:
-    """Return an unset home for each deleted group that a return to `target` brings back, for `derive_overrides`.
-
-    Its earlier home is not looked up, because its services may have run elsewhere since.
-
-    Raises:
-        ControlError: Another group now has the name or first resource of a deleted group with manual failover.
-    """
-    current = {group.name: group for group in parse_draft(head.files).groups}
-    surviving = find_predecessors(head, target)
-    predecessors = match_files(head.files, target.files, surviving).predecessors
-    homes = []
-    for group in parse_draft(target.files).groups:
-        if group.name in surviving:
-            continue
-        replacement = current.get(predecessors.get(group.name, group.name))
-        if replacement is None:
-            homes.append(StateChange(SettingKind.HOME, group.name, Setting()))
-        elif group.has_manual_failover and not group.movable_services <= replacement.movable_services:
-            raise ControlError("change-group-replaced", group=group.display_name, other=replacement.display_name)
-    return tuple(homes)
-
-
-def check_homes(
-    head: StoredVersion, old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str]
-) -> Message | None:
-    """Return the refusal of an edit that gives a group a service from another home, or None (docs/decisions/0065)."""
-    donors = _find_donors(old, new, predecessors)
-    homes = _read_homes(head, old) if any(donors.values()) else {}
-    for group in new:
-        if not group.has_manual_failover or group.name not in predecessors:
-            continue
-        for donor in filter(_has_data, donors[group.name]):
-            if homes[donor.name] != homes[predecessors[group.name]]:
-                return make_message("change-other-home", group=group.display_name, other=donor.display_name)
-    return None
-
-
-def _read_homes(head: StoredVersion, groups: Sequence[GroupDef]) -> dict[str, str]:
-    """Return the home of each of the groups of `head`, by name; "" if it has none."""
-    overrides = read_overrides(head)
-    overrides.configure(tuple(groups), ())
-    return {group.name: _get_home(overrides, group) for group in groups}
-
-
-def _get_home(overrides: OverrideSet, group: GroupDef) -> str:
-    home = overrides.get(HomeOverride, group.name)
-    return home.node if home is not None else ""
 
 
 def derive_overrides(
     head: StoredVersion,
     files: FileContents,
-    predecessors: Mapping[str, str],
+    homes: Mapping[str, str] | None = None,
     restore: Sequence[StateChange] = (),
     author: str = "",
 ) -> tuple[Override, ...]:
@@ -107,74 +33,72 @@ def derive_overrides(
     Args:
         head: This node's committed version.
         files: The child's files.
-        predecessors: See `GroupMatch`.
+        homes: The homes that a command names for the groups that it adds, by `GroupDef.name`.
         restore: The record of the change that the child undoes. The groups that return get their stop, pin and
             location with the version, because they would start before a later command.
-        author: The user who restores them.
+        author: The user who gives the command.
     """
     old = parse_draft(head.files).groups
     new = parse_draft(files).groups
     overrides = read_overrides(head)
-    # Those that an earlier undo has restored are kept until they are replaced, as no daemon may have loaded them yet.
+    # Those of the parent are kept until they are replaced, as no daemon may have loaded them yet.
     replicated = set(overrides.all()) - set(head.overrides)
-    bindings = derive_bindings(old, new, predecessors, overrides.all(), head.number)
-    overrides.configure(new, bindings)
+    predecessors = find_predecessors(old, new, overrides.all())
+    overrides.configure(new, ())
+    now_s = int(time.time())
+    for group in new:
+        had_home = overrides.get(HomeOverride, group.name) is not None
+        if group.name not in predecessors and (group.has_manual_failover or had_home):
+            _void_home(overrides, group.name, now_s)
     returning = {group.name for group in new} - {group.name for group in old}
     changes = tuple(change for change in restore if change.subject in returning)
-    now_s = int(time.time())
+    named = (HomeOverride(name, node) for name, node in (homes or {}).items())
     plan = CommandPlan(
         Command(CommandVerb.UNDO, restore=changes),
-        overrides=tuple(undo.list_overrides(changes, now_s)),
+        overrides=(*undo.list_overrides(changes, now_s), *named),
         returns=undo.list_returns(changes),
     )
     planner.apply_overrides(overrides, plan, now_s, author)
-    returned = {change.subject for change in changes}
-    donors = _find_donors(old, new, predecessors)
-    old_homes = _read_homes(head, old) if any(donors.values()) else {}
-    for group in new:
-        if overrides.get_entry(HomeOverride, group.name) is None:
-            must_wait = _has_hidden_past(group, predecessors, returned, donors[group.name])
-        else:  # an undo may have restored a home that the services have left since
-            homes = {old_homes[donor.name] for donor in filter(_has_data, donors[group.name])}
-            must_wait = group.name not in predecessors and bool(homes - {_get_home(overrides, group)})
-        if must_wait:
-            overrides.amend(Tombstone.of(HomeOverride, group.name))
-    restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
-    return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
+    identities = set(overrides.identities.values())
+    return tuple(
+        item
+        for item in overrides.all()
+        if (item.kind in GROUP_KINDS and item.subject in identities and item not in replicated)
+        or (isinstance(item, IdentityOverride) and item.identity in identities)
+    )
 
 
-def _has_hidden_past(
-    group: GroupDef, predecessors: Mapping[str, str], returned: Collection[str], donors: Sequence[GroupDef]
-) -> bool:
-    """True if the group may have run before under another first resource, or before it was deleted.
+def _void_home(overrides: OverrideSet, name: str, now_s: int) -> None:
+    """Remove any home that a group had before it was deleted. Its services may have run elsewhere since.
 
-    The engine cannot know that. If the failover is manual, now or later, it would start on its preferred node.
+    This node may have missed that home, so the removal is numbered by the time, like a new one.
+
+    Stops and pins stay. Nodes with identical files each commit them, and a late one could lift a newer stop.
     """
-    if group.name in predecessors:
-        return predecessors[group.name] != group.name
-    return group.name in returned or bool(donors)
+    version = max(now_s, overrides.max_version) + 1
+    overrides.merge([replace(Tombstone.of(HomeOverride, name), version=version)])
 
 
-def _has_data(group: GroupDef) -> bool:
-    return group.exclusive or group.has_manual_failover
+def require_same_groups(target: StoredVersion, later: Sequence[StoredVersion]) -> None:
+    """Raise ControlError if a return to `target` would hand the node of an unrelated group to a deleted one.
 
-
-def _find_donors(
-    old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str]
-) -> dict[str, list[GroupDef]]:
-    """Return, by the name of each new group, the old groups from which it takes a service."""
-    successors = {predecessors[group.name]: group for group in new if group.name in predecessors}
-    donors: dict[str, list[GroupDef]] = {group.name: [] for group in new}
-    for previous in old:
-        lost = previous.movable_services
-        if previous.name in successors:
-            lost -= successors[previous.name].movable_services
-        if not lost:  # the usual case, in which no pair of groups needs to be compared
+    That takes a group without an `id`, whose first resource was later used for another. `later` has the versions after
+    `target`, newest first.
+    """
+    if not later:
+        return
+    overrides = read_overrides(later[0]).all()
+    groups = parse_draft(target.files).groups
+    current = {group.name: group for group in parse_draft(later[0].files).groups}
+    predecessors = find_predecessors(tuple(current.values()), groups, overrides)
+    for group in groups:
+        other = current.get(predecessors.get(group.name, ""))
+        if other is None or not would_inherit_node(other, group):
             continue
-        for group in new:
-            if lost & group.movable_services:
-                donors[group.name].append(previous)
-    return donors
+        identity = resolve_identities(groups, overrides)[group.name]
+        history = (resolve_identities(parse_draft(version.files).groups, overrides) for version in later)
+        if not all(identity in identities.values() for identities in history):
+            raise ControlError(REPLACED, group=group.display_name, other=other.display_name)
 
 
 def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:
@@ -184,7 +108,7 @@ def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:
 
 
 def read_overrides(head: StoredVersion) -> OverrideSet:
-    """Return this node's overrides. A version that was adopted or copied lacks the bindings that heartbeats brought."""
+    """Return this node's overrides, with those of `head`, which hbcored may not have loaded yet."""
     overrides = OverrideSet(node_state.peek(get_state_dir()).overrides)
     overrides.configure((), head.overrides)
     return overrides

@@ -161,13 +161,11 @@ class Rollout:
             raise ControlError("change-peer-unknown", node=absent[0])
 
     def read_settings(self) -> Settings:
-        """Return the location, home, pin and stop of each group, as `hbcore.engine.operator.undo` describes them."""
+        """Return the location, pin and stop of each group, as `hbcore.engine.operator.undo` describes them."""
         settings = {}
         for group in self.groups.values():
             if group.node and group.state == "started" and group.target_state == "started":
                 settings[SettingKind.LOCATION, group.name] = Setting(group.node, held=group.failback == "manual")
-            if group.home:
-                settings[SettingKind.HOME, group.name] = Setting(group.home)
         for pin in self.status.location_overrides:
             expires_s = int(datetime.fromisoformat(pin.expires).timestamp()) if pin.expires else 0
             settings[SettingKind.PIN, pin.group] = Setting(

@@ -68,7 +68,7 @@ def extend_preview(preview: DraftResult, draft: Changeset) -> DraftResult:
     if not running:
         return preview
     names = [group.display_name for group in running]
-    successors = {old: new for new, old in draft.group_match.predecessors.items()}  # the preview has the new names
+    successors = {old: new for new, old in draft.predecessors.items()}  # the preview has the new names
     commands = "; ".join(f"hbctl group stop {name}" for name in names)
     return replace(
         preview,

@@ -267,8 +267,7 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     if step.action is SyncAction.OMIT:
         version = identities.omit_groups(version, step.omitted)
     elif step.is_new_edit:
-        predecessors = identities.match_files(head.files, files).predecessors
-        version = replace(version, overrides=identities.derive_overrides(head, files, predecessors))
+        version = replace(version, overrides=identities.derive_overrides(head, files))
     store.commit([version], ha_cf.expected, old_ha_cf=ha_cf.data)
 
 

@@ -17,7 +17,7 @@ from hbcore.admin import name_matching
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.dispatch import AdminContext, ChangePlan
-from hbcore.admin.groups import checks, settings
+from hbcore.admin.groups import checks, group_ids, settings
 from hbcore.admin.groups.checks import CheckChanges, CheckData
 from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
 from hbcore.admin.groups.settings import Member, Policy
@@ -113,11 +113,8 @@ class GroupFileEditor:
         return replace(plan, preview=replace(plan.preview, overlap=question))
 
     def _plan_files(self, after: FileContents, *, try_checks: bool) -> ChangePlan:
-        old_names = [group.name for group in parse_draft(self._before).groups]
-        names = [group.name for group in parse_draft(after).groups]
-        # A request either adds or deletes a group, or else edits the lines in place.
-        predecessors = dict(zip(names, old_names, strict=True)) if len(names) == len(old_names) else None
-        plan = plan_file_change(self._context, self._before, after, predecessors=predecessors, try_checks=try_checks)
+        after = group_ids.write_ids(self._context.store, self._before, after)
+        plan = plan_file_change(self._context, self._before, after, names_homes=True, try_checks=try_checks)
         plan = plan.add_findings(self.notes)
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return replace(plan, preview=replace(plan.preview, files=diffs))

@@ -198,9 +198,8 @@ def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
     has_other_nodes = any(other.nodes is not None for other in later)
     if has_other_ha_cf or has_other_nodes or select_shared(version.files) != select_shared(current):
         raise ControlError("undo-config-changed", version=version.number)
-    recorded = decode_record(version.undo_record).changes
-    if later:  # a deleted group may have returned meanwhile, and have had another home
-        recorded = tuple(change for change in recorded if change.kind is not SettingKind.HOME)
+    # The records of release 1.0.0 include the home, which a deleted group does not get back.
+    recorded = tuple(item for item in decode_record(version.undo_record).changes if item.kind is not SettingKind.HOME)
     return _plan_version(context, current, version.parent_number, recorded)
 
 
@@ -218,17 +217,16 @@ def _plan_version(
     context: AdminContext, current: FileContents, number: int, recorded: tuple[StateChange, ...] = ()
 ) -> ChangePlan:
     """Plan to replace the `current` files with those of an earlier version, and to restore the `recorded` settings."""
-    head = context.store.read_committed()
     target = _get_version(context, number)
-    restore = (*recorded, *identities.list_returning_groups(head, target))
+    later = [version for version in context.store.list_versions() if version.number > target.number]
+    identities.require_same_groups(target, later)
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
-    reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
-    predecessors = identities.find_predecessors(head, target)
+    reverted = [version.id for version in later if version.ha_cf is not None]
     if not reverted:
-        return plan_file_change(context, current, after, restore=restore, predecessors=predecessors)
+        return plan_file_change(context, current, after, restore=recorded)
     change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])
     after |= ha_cf_change.edit_local_file(context.store, get_local_node_name(), None, change)
-    return plan_file_change(context, current, after, ha_cf=change, restore=restore, predecessors=predecessors)
+    return plan_file_change(context, current, after, ha_cf=change, restore=recorded)
 
 
 # -- Settings ----------------------------------------------------------------------------------------------------------

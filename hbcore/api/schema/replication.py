@@ -79,8 +79,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
         ha_cf: Its other changes to ha.cf; null if there are none. Empty in the result of "versions".
         undo_record: The overrides and placement that it changed, in an internal format; "" if it cannot be undone.
             Empty in the result of "versions".
-        overrides: The identities of its groups, and what an undo restores, in an internal format. Empty in the result
-            of "versions".
+        overrides: Those that are committed with it, in an internal format. Empty in the result of "versions".
     """
 
     id: str

@@ -13,6 +13,7 @@
     groups:
       192.168.100.100: {name: web, exclusive: false}   # display name; whether it must never run on two nodes at once
       192.168.100.101:
+        id: mail                             # what its stop, pin and home belong to; by default, its first resource
         failover: after 5m                   # and the other options in hbcore.group_options
         checks: [proxy]                      # a node is eligible only while these pass
         prefer: [node4, node2]               # takeover order after the node named in haresources
@@ -82,6 +83,7 @@ from hbcore.model.config import (
     Problem,
     ResourcePolicy,
 )
+from hbcore.model.heartbeat import MAX_NAME, is_valid_name
 from hbcore.model.timing import PROFILES
 
 SCHEMA_VERSION = "1"
@@ -102,7 +104,7 @@ TOP_LEVEL_KEYS = (
     accepted_risks.SECTION,
 )
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance", "fence_delay")
-GROUP_KEYS = ("name", "prefer", *RELATIONS, "checks", *GROUP_OPTIONS, "hooks", "resources")
+GROUP_KEYS = ("name", "id", "prefer", *RELATIONS, "checks", *GROUP_OPTIONS, "hooks", "resources")
 POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
     "monitor_interval": "monitor_ns",
     "monitor_timeout": "status_ns",
@@ -163,6 +165,7 @@ class GroupOptions(Struct, frozen=True):
     line: int = 0
     title: str = ""
     title_line: int = 0
+    id: str = ""
     prefer: tuple[LocatedWord, ...] = ()
     constraint_entries: constraints.ConstraintEntries = ()
     checks: tuple[CheckDef, ...] = ()
@@ -274,6 +277,7 @@ def _parse_group(
         line,
         title=title,
         title_line=title_line,
+        id=_parse_id(entries, report),
         prefer=_parse_node_list(entries, "prefer", report),
         constraint_entries=constraints.parse(entries, report),
         checks=definitions.parse_group_checks(entries.get("checks")),
@@ -352,6 +356,17 @@ def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[
         report.error(get_line(node), "yaml-group-name", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
         return "", 0
     return node.value, get_line(node)
+
+
+def _parse_id(entries: dict[str, yaml.Node], report: ProblemReport) -> str:
+    """Return the group's `id`, or "". It may be any first resource, and is the subject of overrides in heartbeats."""
+    node = entries.get("id")
+    if node is None:
+        return ""
+    if not isinstance(node, yaml.ScalarNode) or is_null(node) or not is_valid_name(node.value):
+        report.error(get_line(node), "yaml-group-id", max=MAX_NAME)
+        return ""
+    return str(node.value)
 
 
 def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[LocatedWord, ...]:

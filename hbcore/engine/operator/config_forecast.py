@@ -31,6 +31,7 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
+from hbcore.model.group_identity import CONFLICT_CODES
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 from hbcore.model.override import OmissionOverride, Override, Tombstone
 from hbcore.model.undo import StateChange
@@ -43,6 +44,7 @@ REFUSAL_CODES = (
     "undo-changed",
     "cannot-move",
     "too-many-overrides",
+    *CONFLICT_CODES,
 )
 
 
@@ -50,7 +52,7 @@ class ProposedGroups(Struct, frozen=True):
     """The part of a new configuration that determines placement.
 
     Attributes:
-        predecessors: See `hbcore.model.group_identity.GroupMatch`.
+        predecessors: See `hbcore.model.group_identity.find_predecessors`.
         restore: If the change is an undo, the overrides and locations that it restores.
         overrides: See `ClusterConfig.overrides`.
         parent: The committed version that a structural change replaces, and that the engine must have loaded.
@@ -127,10 +129,10 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         group, source = future.groups[name], current.get(name, "")
         was_enabled = name in current and (source or state.is_enabled(name))
         if future.is_enabled(name) and not was_enabled:
-            steps.append(_forecast_start(group, target))
+            steps.append(_forecast_start(future, group, target, now_ns))
         elif not source:
             if group.definition.ordered_primary and target and not before.get(name):
-                steps.append(_forecast_start(group, target))
+                steps.append(_forecast_start(future, group, target, now_ns))
             continue
         elif target == before[name]:  # a move that is due in any case is no effect of the change
             target = source
@@ -201,9 +203,10 @@ def _require_return_nodes(state: EngineState, future: EngineState, restore: Sequ
             raise CommandRefusedError("cannot-move", group=change.subject, node=node, reason=blocker)
 
 
-def _forecast_start(group: Group, target: str) -> PlanStep:
+def _forecast_start(future: EngineState, group: Group, target: str, now_ns: int) -> PlanStep:
     if not target:
-        return PlanStep("blocked", group.name, code="cannot-start-yet")
+        lacks_home = home.is_bound(future, group) and not home.find_home(future, group, now_ns)
+        return PlanStep("blocked", group.name, code=Blocker.NO_HOME if lacks_home else "cannot-start-yet")
     if group.definition.follows_leader:
         return PlanStep("start", group.name, code="plan-starts-on-leader")  # its checks have not run yet
     return PlanStep("start", group.name, target)

@@ -36,7 +36,7 @@ CATCH_UP_HEARTBEATS = 2 * MAX_STORED_OVERRIDES // MAX_OVERRIDES
 # A new value skips this many versions of the one that it replaces. A node that has missed it can still amend the old
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2
-# These belong to a group's identity. A maintenance, cleanup or restart concerns the resources that run under its name.
+# These belong to a group's ID. A maintenance, cleanup or restart concerns the resources that run under its name.
 GROUP_KINDS = frozenset({StopOverride, PinOverride, MovedOverride, HomeOverride})
 _MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
 _VERSIONS_PER_SECOND = 1000
@@ -47,11 +47,11 @@ _Record = TypeVar("_Record", bound=OverrideBase)
 class OverrideSet:
     """The latest override or tombstone for each (kind, subject).
 
-    The GROUP_KINDS are stored and replicated under the group's identity (docs/decisions/0061). That is their subject
+    The GROUP_KINDS are stored and replicated under the group's ID (docs/decisions/0061). That is their subject
     in the constructor, `configure`, `all`, `receive` and `select_batch`. The other methods use `GroupDef.name`.
 
     Attributes:
-        identities: The identity of each configured group, by name.
+        identities: The ID of each configured group, by name.
     """
 
     def __init__(self, overrides: Iterable[Override] = ()) -> None:
@@ -115,7 +115,11 @@ class OverrideSet:
         """
         for override in self.all():
             if not isinstance(override, Tombstone) and override.expires_s and now_s >= override.expires_s:
-                self._merge_stored([_make_tombstone(override, now_s, by_node)])
+                self.withdraw_stored(override, now_s, by_node)
+
+    def withdraw_stored(self, override: Override, now_s: int, by_node: str) -> None:
+        """Like `withdraw`, for an override that `all` has returned."""
+        self._merge_stored([_make_tombstone(override, now_s, by_node)])
 
     def withdraw(self, kind: OverrideKind, subject: str, *, now_s: int, by_node: str) -> None:
         """Remove an override that has become obsolete, without outranking a newer one that this node has missed."""

@@ -17,6 +17,7 @@ from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
 from hbcore.model.group_change import causes_restart, has_same_resources, is_structural, list_concerned_groups
+from hbcore.model.group_identity import find_edit_conflict
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # These refusals may end with the next heartbeat, so a command waits briefly before it reports one.
@@ -66,6 +67,8 @@ def find_refusal(
     """
     if name := find_frozen_change(state, groups, state.config.voters, now_ns):
         return Refusal("group-in-maintenance", {"group": name})
+    if conflict := find_edit_conflict(state.config.groups, groups, state.overrides.all()):
+        return Refusal(*conflict)
     if not superseded and not is_structural(state.config.groups, groups):
         return None
     leftovers = list(_iter_local_leftovers(state, groups))

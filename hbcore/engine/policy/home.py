@@ -1,7 +1,8 @@
 """Keep a group with `failover: manual` on its *home*, the only node that may run it (docs/decisions/0065).
 
 The home is an override, and acts like a mandatory location constraint in Pacemaker. Only an operator's command replaces
-it (`hbcore.engine.operator.failover`). The engine gives a group its first home, and removes one that has become void.
+it (`hbcore.engine.operator.failover`). The engine never chooses one, because it cannot know which node has the data. It
+only records where the cluster already runs a group that has none, and removes a home that has become void.
 
 A node that was away may have missed a command. It therefore starts the group only after comparing its overrides with
 those of a majority. The home grants no ownership: a start needs the usual proof that the group has stopped elsewhere.
@@ -14,9 +15,9 @@ from collections.abc import Iterable
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
-from hbcore.model.heartbeat import GroupReport, GroupRunState
 from hbcore.model.override import HomeOverride, Override
 
 # -- Where a group may run ---------------------------------------------------------------------------------------------
@@ -38,23 +39,7 @@ def find_home(state: EngineState, group: Group, now_ns: int) -> str:
         return stored
     if maintenance := state.maintenance_of(group.name):
         return maintenance.owner if _get_override(state, group) is None else ""
-    if running := _find_running_node(state, group, now_ns):
-        return running
-    return _choose_first_home(state, group, now_ns) if is_new(state, group) else ""
-
-
-def _choose_first_home(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the node of a new group's primary, or one on which all of the group already runs, or its preferred one."""
-    if group.definition.runs_with:
-        return _choose_first_home(state, state.groups[group.definition.runs_with[0]], now_ns)
-    run_states = state.live_run_states(group, now_ns)
-    adoptable = (node for node in state.rank_nodes(group) if run_states.get(node) is GroupRunState.STARTED)
-    return next(adoptable, state.failback_node(group))
-
-
-def is_new(state: EngineState, group: Group) -> bool:
-    """True if a group with manual failover has had neither a home nor an owner."""
-    return is_bound(state, group) and _get_override(state, group) is None and state.next_epoch(group) == 1
+    return _find_running_node(state, group, now_ns)
 
 
 def permits(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -65,11 +50,6 @@ def permits(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
 def is_elsewhere(state: EngineState, group: Group, node: str) -> bool:
     """True if the group has a stored home, and that is not `node`."""
     return is_bound(state, group) and _get_stored_home(state, group) not in ("", node)
-
-
-def must_stop(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if whatever runs of the group here has to stop. That of a new group may yet make this node its home."""
-    return not permits(state, group, state.node_name, now_ns) and not is_new(state, group)
 
 
 def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> str:
@@ -115,52 +95,41 @@ def _is_absent(state: EngineState, group: Group, home: str, now_ns: int) -> bool
 # -- Storing the home --------------------------------------------------------------------------------------------------
 
 
+def decline_inherited(state: EngineState, now_ns: int) -> None:
+    """Until this node's first comparison with a majority, remove the homes that name it.
+
+    They predate its stored state, so the node was rebuilt, and may lack the data. That includes the homes of groups
+    which its files do not have yet. A group that the cluster runs here, or that a command has moved here, is exempt.
+    """
+    if state.has_compared_homes:
+        return
+    exempt = {
+        _get_identity(state, group)
+        for group in state.groups.values()
+        if group.lifecycle.is_managed or _is_confirmed(state, group)
+    }
+    for home in state.overrides.all():
+        if isinstance(home, HomeOverride) and home.node == state.node_name and home.subject not in exempt:
+            state.overrides.withdraw_stored(home, state.unix_s(now_ns), state.node_name)
+    state.has_compared_homes = _is_agreed(state, now_ns)
+
+
 def update(state: EngineState, group: Group, now_ns: int) -> None:
-    """Store a first home, remove a void one, and record whether the other node of a pair has the same."""
-    stored = _get_stored_home(state, group)
+    """Store where a group without a home runs, remove a void home, and record whether a pair's peer has the same."""
+    node, stored = state.node_name, _get_stored_home(state, group)
     runs_here = group.is_owner and group.lifecycle.is_managed
     if not group.definition.has_manual_failover:
         if runs_here:  # any other node may merely lack the version that has made the failover manual
             state.withdraw_override(HomeOverride, group.name, now_ns)
         return
-    if not state.has_compared_homes:
-        _decline_inherited_homes(state, now_ns)
-    # An older version may lack a group whose home this node has to decline.
-    is_agreed = not state.is_outdated and _is_agreed(state, group, now_ns)
-    state.has_compared_homes |= is_agreed
+    is_agreed = _is_agreed(state, now_ns)
     if stored and stored not in state.config.nodes:
         state.withdraw_override(HomeOverride, group.name, now_ns)
-    elif not stored and (runs_here or (is_agreed and _is_first_home_due(state, group, now_ns))):
-        _store_first_home(state, group, now_ns)
+    elif not stored and (runs_here or (is_agreed and group.frozen and permits(state, group, node, now_ns))):
+        # With the lowest version, so that any command which this node has missed outranks it.
+        state.overrides.amend(HomeOverride(group.name, node, at_s=state.unix_s(now_ns), by_node=node))
     if runs_here or (is_agreed and group.is_owner):  # a peer that owns the group can fail over without fencing
         confirm(state, group)
-
-
-def _decline_inherited_homes(state: EngineState, now_ns: int) -> None:
-    """Remove the homes that name this node and predate its stored state. It was rebuilt, and may lack the data."""
-    for group in state.groups.values():
-        names_this_node = _get_stored_home(state, group) == state.node_name
-        if names_this_node and not group.lifecycle.is_managed and not _is_confirmed(state, group):
-            state.withdraw_override(HomeOverride, group.name, now_ns)
-
-
-def _is_first_home_due(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group is to get this node as its home, because it is in maintenance here or is new."""
-    if find_home(state, group, now_ns) != state.node_name:
-        return False
-    if group.frozen:
-        return True
-    if any(state.running_node(name, now_ns) != state.node_name for name in group.definition.runs_with):
-        return False
-    run_states = state.live_run_states(group, now_ns)
-    probing = {node for node, run_state in run_states.items() if run_state is GroupRunState.UNKNOWN}
-    return is_new(state, group) and probing.issubset(state.blocked_nodes(group))
-
-
-def _store_first_home(state: EngineState, group: Group, now_ns: int) -> None:
-    """Make this node the home, with the lowest version, so that any command which it has missed outranks that."""
-    node = state.node_name
-    state.overrides.amend(HomeOverride(group.name, node, at_s=state.unix_s(now_ns), by_node=node))
 
 
 def follow_moved_instance(state: EngineState, group: Group, now_ns: int) -> None:
@@ -196,10 +165,10 @@ def is_settled(state: EngineState, group: Group, now_ns: int) -> bool:
     if not _get_stored_home(state, group) or is_unsaved(state, group):
         return False
     if not state.uses_majority:
-        is_current = _is_confirmed(state, group) or _is_agreed(state, group, now_ns)
+        is_current = _is_confirmed(state, group) or _is_agreed(state, now_ns)
         return is_current and state.has_same_overrides(now_ns)
-    copies = sum(not report.home_unsaved for report in _list_agreeing_reports(state, group, now_ns))
-    return 1 + copies >= state.majority
+    reports = (peer.group_report(group.wire_id) for peer in _list_agreeing_peers(state, now_ns))
+    return 1 + sum(report is not None and not report.home_unsaved for report in reports) >= state.majority
 
 
 def confirm(state: EngineState, group: Group) -> None:
@@ -222,17 +191,16 @@ def _get_identity(state: EngineState, group: Group) -> str:
     return state.overrides.identities.get(group.name, "")
 
 
-def _is_agreed(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a majority, which in a pair is both nodes, has this node's overrides."""
-    return 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
+def _is_agreed(state: EngineState, now_ns: int) -> bool:
+    """True if a majority, which in a pair is both nodes, has this node's overrides. A newer version may have more."""
+    return not state.is_outdated and 1 + len(_list_agreeing_peers(state, now_ns)) >= state.majority
 
 
-def _list_agreeing_reports(state: EngineState, group: Group, now_ns: int) -> list[GroupReport]:
-    """Return the reports of the peers that have had exactly this node's overrides within the last lease time."""
+def _list_agreeing_peers(state: EngineState, now_ns: int) -> list[PeerView]:
+    """Return the peers that have had exactly this node's overrides within the last lease time."""
     return [
-        report
+        peer
         for peer in state.peers.values()
         if now_ns - peer.report_as_of_ns < state.lease.lease_ns
         and peer.report.overrides_digest == state.overrides.digest()
-        and (report := peer.group_report(group.wire_id)) is not None
     ]

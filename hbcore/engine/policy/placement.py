@@ -57,14 +57,10 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         local_blocker = SCRIPT_MISSING
     if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):
         return Placement(None, local_blocker)
-    if home.must_stop(state, group, now_ns):
+    if not home.permits(state, group, state.node_name, now_ns):
         successor = _choose_successor(state, group, now_ns)
         return Placement(successor or None, local_blocker)
-    if (
-        local_blocker == Blocker.CHECK_PENDING
-        or _is_loading(state, group, local_blocker, now_ns)
-        or home.is_new(state, group)
-    ):
+    if local_blocker == Blocker.CHECK_PENDING or _is_loading(state, group, local_blocker, now_ns):
         return Placement(state.node_name, local_blocker)
     if local_blocker and (successor := _choose_successor(state, group, now_ns)):
         return Placement(successor, local_blocker)

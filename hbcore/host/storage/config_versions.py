@@ -73,7 +73,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
             version whose edits this node has made. Otherwise 0.
         undo_record: The overrides and placement that it changed (`hbcore.api.undo_id`); "" if it cannot be undone.
-        overrides: The identities of its groups, and the overrides that an undo restores (docs/decisions/0061).
+        overrides: Those that must apply as soon as it does, such as the home of an added group (docs/decisions/0061).
     """
 
     number: int

@@ -13,7 +13,7 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
-from collections.abc import Iterable, MutableMapping
+from collections.abc import MutableMapping
 from pathlib import Path
 
 import msgspec
@@ -21,8 +21,8 @@ import msgspec
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.host.storage.earlier_formats import STATE_MIGRATIONS
-from hbcore.model.config import ConfigVersion, GroupDef
-from hbcore.model.effects import StoredGroup, StoredState
+from hbcore.model.config import ConfigVersion
+from hbcore.model.effects import StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 2
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
@@ -48,19 +48,6 @@ def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | N
 def read(directory: Path) -> StoredState | None:
     """Return the engine's stored state without changing the file, or None if it is missing. Raises StateFileError."""
     return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState, STATE_MIGRATIONS)
-
-
-def replace_lost_state(
-    stored: StoredState, groups: Iterable[GroupDef], damaged: Iterable[QuarantinedFile]
-) -> StoredState:
-    """Return `stored`, or the state to start with if it is empty because its file is among the `damaged` ones.
-
-    In that state, each group with manual failover has had an owner. If every node has lost its file, as in an
-    incompatible upgrade, the group would otherwise count as new and start on its preferred node, whose data may be old.
-    """
-    if stored.groups or not any(Path(file.path).name == STATE_FILE for file in damaged):
-        return stored
-    return StoredState(tuple(StoredGroup(group.name, epoch=1) for group in groups if group.has_manual_failover))
 
 
 def save(directory: Path, stored: StoredState) -> None:

@@ -41,6 +41,8 @@ MESSAGES = {
     "first",
     "adopt-keeps": "{resource} is running on {nodes}; the copy on {kept} is kept",
     "adopt-keeps-none": "{resource} is running on {nodes}; no copy is kept",
+    "adopt-no-home": "{resource} runs on {node}, and would be stopped: {group} has manual failover, and gets no home "
+    "from the files. Add the group with `hbctl group add`, or set `failover: manual` once the cluster runs it.",
     "adopt-restarts": "{resource} is restarted on {node}, because {predecessor} must start first",
     "adopt-disable": "disable {unit} at boot",
     "adopt-stop": "stop {name}",

@@ -573,6 +573,8 @@ YAML = {
     "yaml-group-name": "{title} is not a valid group name: use a letter followed by up to 31 letters, digits, `-`, "
     "`_` or `.`",
     "yaml-group-name-duplicate": "groups {other} and {group} are both named {title}: rename one",
+    "yaml-group-id": "a group's `id` must be one word of up to {max} characters",
+    "yaml-group-id-duplicate": "groups {other} and {group} both have the ID {id}: give the newer one another `id`",
     "yaml-group": "group {group} is not in haresources",
     "yaml-group-near": "group {group} is not in haresources; did you mean {closest}?",
     "guard-exclusive-group": "group {group} is exclusive, and the kernel guard covers only non-exclusive groups: use "

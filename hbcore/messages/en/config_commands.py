@@ -176,14 +176,21 @@ MESSAGES: dict[str, str] = {
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
-    "change-group-replaced": "{group} was deleted, and another group, {other}, now has its name or first resource. "
-    "{group} could start on a node with stale data. Run `hbctl group remove {other}`, and repeat this command.",
+    "change-group-replaced": "{group} would take the place of {other}, which is another group, and could start on a "
+    "node with stale data. Remove {other} in a change of its own first.",
     "change-other-home": "{group} has manual failover, and would take a service from {other}, which does not have the "
-    "same home. The service could start on stale data. Revert any edit of the files with `hbctl config discard`. Then "
-    "give both groups manual failover, and run `hbctl group move` to put them on the node with the current data.",
-    "change-group-ambiguous": "haresources:{line}: the group that begins with {resource} was {previous}, but the names "
-    "in hbcore.yaml suggest another group. Change only one group's name or first resource, run `hbctl config apply`, "
-    "and then make the other change.",
+    "same home. The service could start on stale data. First give both groups manual failover, and move them to the "
+    "node with the current data.",
+    "change-needs-id": "{other} would be removed, with its stop, pin, home or maintenance, and the group that begins "
+    "with {resource} would count as another one. If they are the same, add `id: {id}` to the entry of {resource} in "
+    "hbcore.yaml. Otherwise remove {other} in a change of its own first.",
+    "change-starts-stopped": "{group} would start a service of {other}, which is stopped. First stop {group} too, or "
+    "start {other}. Or remove the service in one change, and add it in another.",
+    "change-leaves-home": "{group} would take a service from {other}, and could start it away from its home. Give "
+    "{group} `failover: manual` too.",
+    "change-needs-upgrade": "`{key}` can be used only once all nodes are upgraded, and {node} runs release {release}. "
+    "Finish the upgrade, and repeat this command.",
+    "review-first-home": "{node} becomes the home of {group}, and only a command moves it from there",
     "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
     "version-withheld": "{node} does not send version {number} to a witness, because it contains a secret or names "
     "no witness. Run `hbctl config check` there.",

@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.node_ssh import DIR, build_hbctl_argv, set_up_ssh
-from tests.support.cluster.queries import HBCORED, until, write_file
+from tests.support.cluster.queries import HBCORED, name_first_home, until, write_file
 from tests.support.guides import read_procedure
 
 pytestmark = [pytest.mark.needs("sshd", "ssh", "ssh-keygen"), pytest.mark.timeout(300)]
@@ -182,6 +182,7 @@ def test_nodes_are_renamed_as_documented() -> None:
             write_file(file, file.read_text().replace("true}", "true, failover: manual}", 1) + "witness: [node3]\n")
         c.start(*nodes)
         set_up_ssh(c, "node1", {node: f"{node},{names[node]}" for node in nodes[1:]})
+        name_first_home(c, "node1", DB)
         until(lambda: len(locate_groups(c)) == 3, 90)
         assert c.hbctl("node1", "group", "stop", SPARE).code == 0
 

@@ -285,11 +285,12 @@ def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> No
 
 
 @pytest.mark.slow
-def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() -> None:
-    def write(node: str, names: dict[str, str]) -> None:
+def test_stop_keeps_its_group_on_a_node_that_has_missed_versions_and_has_no_tunnel() -> None:
+    def write(node: str, names: dict[str, str], old_id: str = VIP) -> None:
         config = c.directory(node, "config")
         write_file(config / "haresources", "".join(f"node1 {ip}/24 db::{name}\n" for ip, name in names.items()))
-        entries = "".join(f"  {ip}: {{name: {name}}}\n" for ip, name in names.items())
+        ids = {"old": old_id, "new": "new"}
+        entries = "".join(f"  {ip}: {{name: {name}, id: {ids[name]}}}\n" for ip, name in names.items())
         write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n{entries}")
 
     with start_pair(has_tunnel_key=False) as c:
@@ -298,8 +299,8 @@ def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() ->
         final = {SECOND: "old", VIP: "new"}
         write("node1", {VIP: "old"})
         run(c, "node1", "config apply --local --others-stopped")
-        write("node1", final)
-        assert "change-group-ambiguous" in c.hbctl("node1", "config", "apply", "--local", "--yes", "--json").out
+        write("node1", {SECOND: "old"}, old_id=SECOND)
+        assert refuse(c, "node1", "config apply --local --others-stopped") == "change-needs-id"
         for names in ({SECOND: "old"}, final):
             write("node1", names)
             run(c, "node1", "config apply --local --others-stopped")

@@ -6,13 +6,14 @@ import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import start_hbcored, stop_hbcored, until, write_file
+from tests.support.cluster.queries import name_first_home, start_hbcored, stop_hbcored, until, write_file
 from tests.support.daemon.advice import extract_advice
 
 NODES = ("node1", "node2")
@@ -41,6 +42,8 @@ def start_pair(yaml: str = "", *, has_tunnel_key: bool = True) -> Iterator[Clust
             if not has_tunnel_key:
                 (config / "tunnel.key").unlink()
         c.start()
+        if "failover: manual" in yaml:
+            name_first_home(c, "node1")
         until(lambda: list_running(c) == ["node1"], 60)
         yield c
 
@@ -57,6 +60,10 @@ def run(c: Cluster, line: str, *, code: int = 0, node: str = "node1") -> Any:
     result = c.hbctl(node, *line.split(), "--json")
     assert result.code == code, result
     return json.loads(result.out)
+
+
+def list_waits(result: Any) -> list[str]:
+    return [effect["message"]["code"] for effect in result["effects"] if effect["kind"] == "blocked"]
 
 
 @contextmanager
@@ -101,7 +108,7 @@ def test_manual_group_keeps_its_node_and_its_dependent_with_a_new_address() -> N
 
 @pytest.mark.system
 @pytest.mark.parametrize("is_one_edit", [False, True])
-def test_manual_group_without_a_home_does_not_become_new_with_a_new_address(is_one_edit: bool) -> None:
+def test_manual_group_without_a_home_gets_none_with_a_new_address(is_one_edit: bool) -> None:
     with start_pair(f"groups: {{{VIP}: {{name: db, failback: manual}}}}\n") as c:
         run(c, "standby node1 --yes")
         run(c, "online node1 --yes")
@@ -127,10 +134,40 @@ def test_undo_of_a_removal_from_a_stopped_cluster_starts_nothing() -> None:
         for node in NODES:
             start_hbcored(c, node)
         until(lambda: c.hbctl("node1", "health").code == 0 and list_versions(c) == [2, 2], 60)
-        assert run(c, "undo 2 --yes", code=1)["error"]["code"] == "group-not-started"
+        assert list_waits(run(c, "undo 2 --yes")) == ["why-no-home"]
         assert list_running(c) == []
         run(c, "group move db node2 --yes")
         assert list_running(c) == ["node2"]
+
+
+@pytest.mark.system
+def test_manual_group_gets_a_home_from_group_add_but_not_from_an_undo_or_from_files() -> None:
+    def copy_of_db(node: str) -> Path:
+        return c.directory(node, "log") / "running"
+
+    with start_pair() as c:
+        run(c, f"group remove {VIP} --yes")
+        copy_of_db("node2").write_text("kept")  # a stop would delete it
+        added = run(c, f"group add {VIP}/24 db --name db --failover manual --yes")
+        assert "review-first-home" in [step["code"] for step in added["steps"]]
+        assert (c.status("node1")["groups"][-1]["home"], list_running(c)) == ("node2", ["node2"])
+        assert copy_of_db("node2").read_text() == "kept"
+
+        config = c.directory("node1", "config")
+        files = {name: (config / name).read_text() for name in ("haresources", "hbcore.yaml")}
+        removal = run(c, "group remove db --yes")
+        assert list_waits(run(c, f"undo {removal['undo_id']} --yes")) == ["why-no-home"]
+        assert (c.status("node1")["groups"][-1]["home"], list_running(c)) == (None, [])
+
+        run(c, "group remove db --yes")
+        copy_of_db("node1").touch()
+        for name, text in files.items():
+            write_file(config / name, text)
+        assert "adopt-no-home" in c.hbctl("node1", "config", "apply", "--yes", "--json").out
+        copy_of_db("node1").unlink()
+        assert list_waits(run(c, "config apply --yes")) == ["why-no-home"]
+        run(c, "group move db node1 --yes")
+        assert list_running(c) == ["node1"]
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 import pytest
 
@@ -76,6 +77,13 @@ class Releases:
         """The command that each node runs at boot."""
         run = f"PYTHONPATH={self._folder}/$(hostname) exec {sys.executable} -P -m hbcore.cli.hbcored"
         return "sh", "-c", run
+
+    def run_hbctl(self, c: Cluster, node: str, line: str, code: int = 0) -> Any:
+        """Run the hbctl of the release that is installed on the node, and return its JSON output."""
+        command = f"PYTHONPATH={self._folder}/{node} exec {sys.executable} -P -m hbcore.cli.hbctl {line} --yes --json"
+        result = c.run(node, "sh", "-c", command, timeout=120)
+        assert result.code == code, result
+        return json.loads(result.out)
 
 
 @contextmanager
@@ -345,6 +353,111 @@ def test_rolling_upgrade_of_three_nodes_survives_a_failover_midway() -> None:
                     until(lambda: votes(c) == [3, 3, 3])
                     started_at = time.monotonic()
         assert_nothing_lost(c.report(started_at))
+
+
+LOGGING_SERVICE = """#!/bin/sh
+case $2 in start) touch /run/up-$1;; stop) rm -f /run/up-$1;;
+*) [ -e /run/up-$1 ] && echo running || exit 3; exit;; esac
+echo "$2 $1" >>/var/log/calls
+"""
+NET = "192.168.100"
+# Each group that is added or readdressed gets a binding. That of `old` names its first address, and that of `db` none.
+OPERATOR_COMMANDS = (
+    f"group edit {NET}.101 --name old --set {NET}.101 {NET}.111/24/eth0",
+    "group stop old",
+    f"group add {NET}.102/24/eth0 app::db --name db --failover manual --prefer node1",
+    "group move db node2",
+    "group unpin db",
+    f"group edit db --set {NET}.102 {NET}.112/24/eth0",
+    f"group edit {VIP} --name web",
+    "group move web node2",
+    "standby node3",
+    f"maintenance on --group {NET}.103",
+)
+
+
+def test_upgrade_keeps_what_the_operator_has_set() -> None:
+    def describe(node: str) -> Any:
+        status = c.status(node)
+        groups = {
+            item["title"] or item["name"]: (item["state"], item["node"], item["home"]) for item in status["groups"]
+        }
+        overrides = sorted((item["kind"], item["subject"]) for item in status["state_overrides"])
+        return groups, overrides, [(pin["group"], pin["node"]) for pin in status["location_overrides"]]
+
+    def has_state(group: str, state: str) -> bool:
+        return all(describe(node)[0][group][0] == state for node in THREE)
+
+    def read_calls() -> list[str]:
+        return [c.run(node, "cat", "/var/log/calls").out for node in THREE]
+
+    def upgrade(node: str) -> None:
+        releases.install(node, former=False)
+        (old,) = c.pids(node, "pulse")
+        c.kill(node, "pulse", "USR2")
+        wait_event(c, node, "daemon-reloaded", timeout=40)
+        until(partial(has_restarted, c, node, old), 40)
+        until(lambda: all(describe(name) == expected for name in THREE))
+
+    def refuse(line: str) -> Any:
+        return run("node2", line, 1)["error"]
+
+    with installed(THREE) as releases, Cluster(nodes=THREE, command=releases.command) as c:
+        run = partial(releases.run_hbctl, c)
+        lines = f"node1 {VIP}/24/eth0 httpd\nnode1 {NET}.101/24/eth0 app::old\nnode1 {NET}.103/24/eth0 app::frozen\n"
+        for node in THREE:
+            config = c.directory(node, "config")
+            write_file(config / "ha.cf", HA_CF)
+            write_file(config / "haresources", lines)
+            write_file(config / "hbcore.yaml", "schema: 1\nprofile: vm\n")
+            write_file(config / "resource.d/app", LOGGING_SERVICE, 0o755)
+        c.start()
+        until(lambda: [group["state"] for group in c.status("node1")["groups"]] == ["started"] * 3, 90)
+        for line in OPERATOR_COMMANDS:
+            run("node1", line)
+        expected = (
+            {
+                "web": ("started", "node2", None),
+                "old": ("stopped", None, None),
+                "db": ("started", "node2", "node2"),
+                f"{NET}.103": ("maintenance", "node1", None),
+            },
+            describe("node1")[1],
+            [(VIP, "node2")],
+        )
+        until(lambda: describe("node1") == expected)
+        assert [kind for kind, _ in expected[1]] == ["group-maintenance", "standby", "stopped"]
+        calls, started_at = read_calls(), time.monotonic()
+        yaml = c.directory("node2", "config") / "hbcore.yaml"
+
+        upgrade("node2")
+        run("node2", "group edit old --note mixed")
+        assert refuse(f"group edit old --set {NET}.111 {NET}.121/24/eth0")["code"] == "change-needs-upgrade"
+        assert "id:" not in yaml.read_text()
+        for issuer, verb, state in (("node1", "start", "started"), ("node2", "stop", "stopped")):
+            run(issuer, f"group {verb} old")  # each release obeys the other
+            until(partial(has_state, "old", state))
+        calls[0] += "start old\nstop old\n"
+        upgrade("node3")
+        upgrade("node1")
+
+        write_file(yaml, yaml.read_text().replace("name: db", "name: shop"))
+        assert refuse("config apply")["code"] == "change-needs-id"
+        run("node2", "config discard")
+        version = run("node2", "group edit old --note upgraded")["version"]
+        assert yaml.read_text().count("id:") == 2
+        assert describe("node1") == expected
+        run("node2", f"config rollback {version - 1}")
+        assert (describe("node1"), read_calls()) == (expected, calls)
+        assert_nothing_lost(c.report(started_at))
+
+        run("node2", f"maintenance off --group {NET}.103")
+        for node in THREE:
+            c.power_off(node)
+        for node in THREE:
+            c.power_on(node)
+        until(lambda: describe("node1")[0] == expected[0] | {f"{NET}.103": ("started", "node1", None)}, 90)
+        assert read_calls()[0] == calls[0] + "start frozen\n"
 
 
 def has_restarted(c: Cluster, node: str, old: int) -> bool:

@@ -19,6 +19,7 @@ from tests.support.cluster.queries import (
     assert_nothing_lost,
     event_codes,
     group_status,
+    name_first_home,
     net_outage_ms,
     until,
 )
@@ -120,7 +121,10 @@ def test_daemon_crashes_and_hot_restarts_on_three_nodes_lose_no_requests(c: Clus
 @pytest.mark.slow
 def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster) -> None:
     write_config(c, f"{WITNESS}groups:\n  192.168.100.100: {{failover: manual}}\n")
-    start_cluster(c)
+    c.start()
+    name_first_home(c, "node1")
+    c.wait_served(by="node1")
+    until(lambda: c.status("node3")["quorum"]["votes"] == 3)
     with assert_no_split_brain(c):
         c.power_off("node1")
         until(lambda: "why-home-absent" in alarms(c, "node2"))

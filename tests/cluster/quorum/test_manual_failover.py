@@ -17,7 +17,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, stop_hbcored, until
+from tests.support.cluster.queries import alarms, name_first_home, stop_hbcored, until
 
 BOOT_INTERVAL_S = 3  # enough for the first two nodes to hold an election
 
@@ -29,6 +29,7 @@ def start_on_node2(topology: Topology) -> Iterator[DatabaseCluster]:
         for node in c.nodes:
             c.configure(node, "boot-seconds", 0)
         c.start()
+        name_first_home(c, "node1")
         c.wait_serving("node1")
         c.wait_healthy()
         for command in ("standby", "online"):

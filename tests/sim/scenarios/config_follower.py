@@ -19,7 +19,6 @@ from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.events import ProposalChanged, VersionDeferred
-from hbcore.model.group_identity import derive_bindings, match_groups
 from hbcore.model.heartbeat import Proposal
 from hbcore.model.omission import derive_omissions
 from hbcore.model.override import Override
@@ -28,12 +27,6 @@ from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
     from tests.sim.scenarios.edit_invariants import EditChecker
-
-
-def bind_groups(old: ClusterConfig, new: ClusterConfig, stored: Iterable[Override] = ()) -> tuple[Override, ...]:
-    """Return the bindings that a node with the `stored` overrides commits if the files change from `old` to `new`."""
-    predecessors = match_groups(old.groups, new.groups).predecessors
-    return derive_bindings(old.groups, new.groups, predecessors, (*stored, *old.overrides), old.version.number)
 
 
 class SimFiles(Struct, frozen=True):
@@ -125,9 +118,8 @@ class SimConfigFollower:
         return other is self or (self.has_tunnel and other.has_tunnel and has_path(*ends) and has_path(*ends[::-1]))
 
     def derive_edit(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
-        """Like `SimVersion.derive` for the head, but also give the groups their identities."""
-        bindings = bind_groups(self.head.config, files.config, self.machine.kernel.stored.overrides)
-        return replace(self.head.derive(files, number, merged), overrides=bindings)
+        """Like `SimVersion.derive` for the head, but without its overrides. No group here has a home to remove."""
+        return replace(self.head.derive(files, number, merged), overrides=())
 
     def derive_intermediate(
         self, omitted: Iterable[str], number: int = 0, merged: Iterable[ConfigVersion] = ()

@@ -100,7 +100,7 @@ class EditScenario:
         if rng.chance(0.4) or has_cross_group_edits(swarm):
             groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
         groups = _vary_groups(groups, swarm)
-        groups[0] = replace(groups[0], title="main")  # only a named group keeps its identity with a new address
+        groups[0] = replace(groups[0], title="main", id="main")  # the others get another ID with a new address
         config = replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3))
         files = SimFiles(with_short_waits(config) if swarm.enables("short-waits", 0.9) else config)
         self.checker = EditChecker()

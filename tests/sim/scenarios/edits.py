@@ -174,4 +174,4 @@ def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream
             kinds = rng.choice((["starts_after"], ["runs_with"], ["starts_after", "runs_with"]))
             return [*others, replace(group, **dict.fromkeys(kinds, (prerequisite,)))]
     edited = build_group(group.prefer, first, *rest, exclusive=group.exclusive)
-    return [*others, replace(edited, title=group.title)]
+    return [*others, replace(edited, title=group.title, id=group.id)]

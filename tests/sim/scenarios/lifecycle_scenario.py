@@ -41,10 +41,10 @@ from hbcore.model.config import (
 from hbcore.model.config_sync import SyncAction, list_steps
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
+from hbcore.model.group_identity import find_edit_conflict
 from hbcore.model.heartbeat import Proposal
 from hbcore.model.omission import derive_omissions
 from tests.sim.scenarios.actions import MISBEHAVIORS
-from tests.sim.scenarios.config_follower import bind_groups
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
 from tests.support.sim import majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -246,7 +246,7 @@ class LifecycleScenario:
             return False
         stored = server.kernel.stored.overrides
         if not needs_omission:
-            return self._load(server, replace(config, overrides=bind_groups(server.config, config, stored)))
+            return self._load(server, config)
         version = replace(server.config.version, number=config.version.number)
         omissions = derive_omissions(version, concerned, stored)
         first = replace(server.config, version=version, overrides=(*server.config.overrides, *omissions))
@@ -256,8 +256,16 @@ class LifecycleScenario:
         return True
 
     def _complete_move(self, first: ClusterConfig, second: ClusterConfig) -> None:
-        """Commit the second version of a move as soon as a server admits it, unless another edit comes first."""
-        if self.desired_config is first and not self.commit_config(self._fetch_rng.choice(self.servers), second):
+        """Commit the second version of a move as soon as a server admits it, unless another edit comes first.
+
+        If a group has been stopped meanwhile, the move may be refused for good. The old files are then applied again.
+        """
+        if self.desired_config is not first:
+            return
+        server = self._fetch_rng.choice(self.servers)
+        if server.engine and find_edit_conflict(first.groups, second.groups, server.engine.state.overrides.all()):
+            second = replace(first, version=replace(first.version, number=second.version.number), overrides=())
+        if not self.commit_config(server, second):
             self.world.schedule(FETCH_INTERVAL_NS, partial(self._complete_move, first, second))
 
     def _load(self, server: SimMachine, config: ClusterConfig) -> bool:

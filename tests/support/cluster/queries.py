@@ -95,6 +95,11 @@ def wait_two_way(c: Cluster, timeout: float = 30.0) -> None:
     until(lambda: [peer_contact(c, node) for node in HOST] == ["two-way"] * 2, timeout)
 
 
+def name_first_home(c: Cluster, node: str, group: str = VIP) -> None:
+    """Start a group with manual failover from the files on `node`, as soon as the cluster has formed."""
+    until(lambda: c.hbctl(node, "group", "move", group, node, "--yes").code == 0, 90, interval=1)
+
+
 def repair(c: Cluster) -> None:
     """Undo all network faults, thaw frozen nodes, and power on those that are off."""
     c.heal()

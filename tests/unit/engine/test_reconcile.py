@@ -32,7 +32,6 @@ from hbcore.model.config import (
 from hbcore.model.effects import Effect, FenceNode, RunOperation
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.timing import PROFILES
-from tests.sim.scenarios.config_follower import bind_groups
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -698,16 +697,18 @@ def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> No
     assert cluster.first.kernel.addresses == set()
 
 
-# -- Identity (docs/decisions/0061) ------------------------------------------------------------------------------------
+# -- IDs (docs/decisions/0061) -----------------------------------------------------------------------------------------
 
 
-def commit_named(c: Cluster, layout: str, *, without: SimMachine | None = None, delay_ns: int = 0) -> None:
-    """Like `Cluster.commit`, but name each group after its last resource, and give it an identity."""
+def commit_named(
+    c: Cluster, layout: str, *, without: SimMachine | None = None, delay_ns: int = 0, web_id: str = "web"
+) -> None:
+    """Like `Cluster.commit`, but give each group the kind of its last resource as its name and its ID."""
     config = c.build(layout)
-    groups = (replace(group, title=group.resources[-1].kind, takeover_delay_ns=delay_ns) for group in config.groups)
-    config = replace(config, groups=tuple(groups))
+    titled = (replace(group, title=group.resources[-1].kind, takeover_delay_ns=delay_ns) for group in config.groups)
+    groups = (replace(group, id=web_id if group.title == "web" else group.title) for group in titled)
     c.operations.clear()
-    c.config = replace(config, overrides=bind_groups(c.config, config, c.first.kernel.stored.overrides))
+    c.config = replace(config, groups=tuple(groups))
     for machine in c.world.machines:
         if machine is not without:
             machine.load_config(c.config)
@@ -729,7 +730,7 @@ def test_stop_stays_with_its_group_when_addresses_are_exchanged(nodes: int, is_l
     c.run(2)
     commit_named(c, "ip2 fs | ip db", without=c.second if is_late else None)
     c.run(2)
-    c.second.load_config(replace(c.config, overrides=()))  # as without a tunnel
+    c.second.load_config(c.config)
     assert "+fs" not in c.run(5)
     assert len(c.hosts("db")) == 1
 
@@ -742,9 +743,9 @@ def test_node_that_was_away_does_not_stop_the_successor_of_a_deleted_group(nodes
     c.run(2)
     c.world.crash(c.second, "power")
     for layout in ("ip db", "ip db | ip2 web"):
-        commit_named(c, layout, without=c.second)
+        commit_named(c, layout, without=c.second, web_id="web-2")
         c.run(2)
-    c.second.config = replace(c.config, overrides=())
+    c.second.config = c.config
     c.second.boot()
     c.run(25)
     assert c.hosts("web") == ["node2"]

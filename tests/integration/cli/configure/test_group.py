@@ -45,6 +45,25 @@ def read_files(config_dir: Path) -> dict[str, str]:
     return {name: (config_dir / name).read_text() for name in VERSIONED_FILES if (config_dir / name).exists()}
 
 
+def test_commands_write_an_id_that_follows_the_group_and_is_not_reused(place: Path) -> None:
+    def list_ids() -> list[str]:
+        config = load_config(place).config
+        assert config is not None
+        return [group.id for group in config.groups]
+
+    assert list_ids() == ["", ""]
+    hbctl_ok(place, "group", "edit", "192.168.100.100", "--set", "192.168.100.100", "192.168.100.110/24", "--yes")
+    hbctl_ok(place, "group", "add", "192.168.100.100/24", "--name", "web", "--yes")
+    first, untouched, added = list_ids()
+    assert (first, untouched) == ("192.168.100.100", "") and added not in ("", first)
+    hbctl_ok(place, "group", "edit", "web", "--name", "shop", "--set", "192.168.100.100", "192.168.100.120/24", "--yes")
+    assert list_ids() == [first, "", added]
+    hbctl_ok(place, "group", "remove", "shop", "--yes")
+    with (place / "haresources").open("a") as file:
+        file.write(f"{read_files(place)['haresources'].split()[0]} 192.168.100.100/24\n")
+    assert "yaml-group-id-duplicate" in [problem.code for problem in load_config(place).problems]
+
+
 def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
     def change(*args: str) -> list[str]:
         findings = json.loads(hbctl_ok(place, *args, "--json"))["findings"][""]
@@ -83,7 +102,7 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
     )
     assert read_files(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
         "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {monitor_timeout: 40}\n"
-        "      mysql: {stop_timeout: 120, monitor_timeout: 30}\n    failback: manual\n"
+        "      mysql: {stop_timeout: 120, monitor_timeout: 30}\n    failback: manual\n    id: shop-437297\n"
     )
     assert not has_errors(run_preflight(place).problems)
     edits = (

@@ -17,6 +17,7 @@ from msgspec import Struct, field
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
 from hbcore.model.effects import Effect, LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
+from hbcore.model.override import HomeOverride
 from tests.support.sim.cluster.daemon import SimDaemon
 from tests.support.sim.cluster.drbd import SimVolume
 from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS, draw_device_faults
@@ -65,8 +66,19 @@ class TimerQueue(Struct):
     count: int = 0
 
 
+def list_first_homes(config: ClusterConfig) -> tuple[HomeOverride, ...]:
+    """Return the homes that `hbctl group add` would have named: the preferred node of each group or its primary."""
+    groups = {group.name: group for group in config.groups}
+
+    def choose_node(name: str) -> str:
+        return choose_node(groups[name].runs_with[0]) if groups[name].runs_with else groups[name].prefer[0]
+
+    manual = (group for group in config.groups if group.has_manual_failover)
+    return tuple(HomeOverride(group.id or group.name, choose_node(group.name), version=1) for group in manual)
+
+
 class SimWorld:
-    """A simulated cluster. All machines are powered off until they are booted."""
+    """A simulated cluster. All machines are powered off until they are booted, and have stored the first homes."""
 
     def __init__(
         self,
@@ -112,6 +124,9 @@ class SimWorld:
             SimMachine(self, index, node_config, ppm=drift, offset_ns=offset)
             for index, (node_config, drift, offset) in enumerate(per_node)
         ]
+        if homes := list_first_homes(self.machines[0].config):
+            for machine in self.machines:
+                machine.kernel.stored = StoredState(overrides=homes, has_compared_homes=True)
         self.fence_devices_fail = False  # they answer status queries, but refuse to switch
         self.has_networkd = swarm.enables("networkd", 0.3)  # a lost carrier removes all addresses of the interface
         self.fence_devices_share_links = False  # a device is reached through the heartbeat network, beside its node

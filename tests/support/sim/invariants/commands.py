@@ -51,7 +51,7 @@ class _Setting:
 
 
 def _find_identity(machine: SimMachine, group: str) -> str:
-    """Return a group's identity according to the bindings that the machine has; "" if it lacks the group."""
+    """Return a group's ID according to the machine; "" if it lacks the group."""
     received = machine.engine.state.overrides.all() if machine.engine else machine.kernel.stored.overrides
     return resolve_identities(machine.config.groups, (*machine.config.overrides, *received)).get(group, "")
 

@@ -19,7 +19,7 @@ def make_changeset(directory: Path, before: str, after: str) -> Changeset:
 
 def test_group_that_is_added_while_another_is_deleted_does_not_continue_it(tmp_path: Path) -> None:
     changeset = make_changeset(tmp_path, "n1 10.0.0.1 mysql\n", "n2 10.0.0.7 nginx\n")
-    assert changeset.group_match.predecessors == {}
+    assert changeset.predecessors == {}
     assert changeset.deleted_groups == ["10.0.0.1"]
 
 

@@ -11,7 +11,6 @@ from hbcore.engine import checkpoint
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
-from hbcore.model.group_identity import derive_bindings
 from hbcore.model.undo import Setting, SettingKind, StateChange
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.replicated import replicated_config
@@ -116,8 +115,7 @@ def test_forecast_of_a_move_lists_the_restart_of_unchanged_resources() -> None:
 def test_forecast_follows_standby_and_the_overrides_of_a_group_with_a_new_first_resource() -> None:
     sim = start_cluster(3, 0)
     a, b = sim.node(1).config.groups
-    renamed = ProposedGroups((prefer_node2(a), replace(prefer_node2(b), name="c")), True, {"a": "a", "c": "b"})
-    renamed = replace(renamed, overrides=derive_bindings((a, b), renamed.groups, renamed.predecessors, (), 1))
+    renamed = ProposedGroups((prefer_node2(a), replace(prefer_node2(b), name="c", id="b")), True, {"a": "a", "c": "b"})
     assert sim.node(1).run_command("standby", "node2", "") == ""
     sim.run(1)
     assert forecast(sim, renamed) == [

@@ -10,11 +10,11 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
-from hbcore.host.storage import node_state
-from hbcore.host.storage.atomic_file import QuarantinedFile
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
+from hbcore.model.override import HomeOverride
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
@@ -137,12 +137,11 @@ def test_home_that_is_rebuilt_from_older_files_declines_a_group_that_they_lack()
 
 
 @both_modes
-def test_group_is_not_new_after_every_node_has_lost_its_state_file(nodes: int) -> None:
+def test_group_has_no_home_after_every_node_has_lost_its_state_file(nodes: int) -> None:
     sim = start_on_node2(nodes)
-    damaged = [QuarantinedFile("state.json", "state.json.damaged", "checksum")]
     for machine in sim.world.machines:
         machine.power_off()
-        machine.kernel.stored = node_state.replace_lost_state(StoredState(), sim.world.config.groups, damaged)
+        machine.kernel.stored = StoredState()
     for number in range(1, nodes + 1):
         boot(sim, number)
     sim.run(5)
@@ -287,20 +286,100 @@ def test_dependent_that_fails_on_its_home_can_be_moved_after_its_primary(primary
 
 
 @both_modes
-@pytest.mark.parametrize(("is_complete", "expected"), [(True, "node2"), (False, "node1")])
-def test_new_group_takes_a_node_only_if_all_of_it_runs_there(nodes: int, is_complete: bool, expected: str) -> None:
+@pytest.mark.parametrize("has_stray_copy", [False, True])
+def test_group_from_files_waits_for_a_command_even_if_a_copy_runs(nodes: int, has_stray_copy: bool) -> None:
     config = build_config(nodes)
     (group,) = config.groups
-    resources = group.resources[1:] if is_complete else group.resources
-    config = replace(config, groups=(replace(group, resources=resources, exclusive=True),))
+    config = replace(config, groups=(replace(group, resources=group.resources[1:], exclusive=True),))
 
     def prepare(sim: MajoritySim) -> None:
-        sim.node(2).kernel.services.add((WEB, "httpd"))
-        sim.node(2).agents[WEB, "httpd"] = AgentBehavior(status_ns=SECOND)
+        for machine in sim.world.machines:
+            machine.kernel.stored = StoredState()
+        if has_stray_copy:
+            sim.node(2).kernel.services.add((WEB, "httpd"))
+
+    def list_hosts() -> list[str]:
+        return [machine.name for machine in sim.world.machines if machine.kernel.services]
 
     sim = MajoritySim(config, prepare)
     sim.run(6)
-    assert [machine.name for machine in sim.world.machines if machine.kernel.services] == [expected]
+    assert list_hosts() == []
+    assert_waits(sim, 1, "why-no-home")
+    command(sim, 1, "group-move", "node2")
+    assert list_hosts() == ["node2"]
+
+
+@both_modes
+@pytest.mark.parametrize("earlier_groups", [0, 1])
+@pytest.mark.parametrize("home", ["node1", "node2"])
+def test_home_that_is_committed_with_the_first_manual_group_is_accepted(
+    nodes: int, earlier_groups: int, home: str
+) -> None:
+    config = build_config(nodes, 0, groups=2)
+    web, app = config.groups
+    earlier = (web,)[:earlier_groups]
+
+    def prepare(sim: MajoritySim) -> None:
+        for machine in sim.world.machines:
+            machine.config = replace(config, groups=earlier)
+
+    sim = MajoritySim(config, prepare)
+    groups = (*earlier, replace(app, takeover_delay_ns=MANUAL_TAKEOVER, id="app"))
+    added = replace(config, groups=groups, version=ConfigVersion(2), overrides=(HomeOverride("app", home, version=9),))
+    for machine in sim.world.machines:
+        assert machine.load_config(added)
+    sim.run(4)
+    assert sim.owners(APP) == [home]
+
+
+def test_owner_that_became_the_home_without_its_peer_does_not_take_itself_for_rebuilt() -> None:
+    sim = start_on_node2(2, 0)
+    sim.node(1).power_off()
+    sim.run(4)
+    manual = with_takeover_delay(sim.world.config)
+    assert sim.node(2).load_config(manual)
+    sim.run(1)
+    sim.node(2).power_off()
+    sim.node(1).config = manual
+    boot(sim, 1, 2)
+    sim.run(5)
+    assert sim.owners() == ["node2"]
+
+
+def test_deleted_group_does_not_return_to_a_home_that_was_rebuilt_meanwhile() -> None:
+    sim = start_on_node2(2)
+    config = sim.world.config
+    for machine in sim.world.machines:
+        assert machine.load_config(replace(config, groups=(), version=ConfigVersion(2)))
+    sim.run(2)
+    sim.node(2).power_off()
+    sim.node(2).kernel.stored = StoredState()
+    boot(sim, 2)
+    sim.run(2)
+    for machine in sim.world.machines:
+        assert machine.load_config(replace(config, version=ConfigVersion(3)))
+    sim.run(3)
+    assert_waits(sim, 1, "why-no-home")
+
+
+def test_edited_files_that_would_lose_a_home_or_a_stop_do_not_commit_by_themselves() -> None:
+    sim = start_on_node2(2, 0)
+    config = sim.world.config
+    edited = replace(config, groups=(replace(config.groups[0], name="other"),))
+
+    def find_refusal(proposed: ClusterConfig) -> str:
+        state = get_engine(sim, 1).state
+        state.extend_steady_state(sim.node(1).now)
+        refusal = find_proposal_refusal(state, proposed, sim.node(1).now)
+        return refusal.code if refusal else ""
+
+    assert find_refusal(edited) == ""
+    command(sim, 1, "group-stop")
+    assert find_refusal(edited) == "change-needs-id"
+    assert find_refusal(replace(edited, groups=(replace(edited.groups[0], id=WEB),))) == ""
+    command(sim, 1, "group-start")
+    set_failover(sim, MANUAL_TAKEOVER)
+    assert find_refusal(edited) == "change-needs-id"
 
 
 @cached_state

@@ -12,7 +12,6 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.omission import derive_omissions
-from tests.sim.scenarios.config_follower import bind_groups
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -53,7 +52,7 @@ class Cluster(MajorityChecker):
 
     def build(self, layout: str) -> ClusterConfig:
         groups = tuple(
-            replace(group, title=f"g{index}", takeover_delay_ns=self.takeover_delay_ns)
+            replace(group, title=f"g{index}", id=f"g{index}", takeover_delay_ns=self.takeover_delay_ns)
             for index, group in enumerate(build_groups(layout))
         )
         return replace(self.config, groups=groups, version=ConfigVersion(self.config.version.number + 1))
@@ -69,8 +68,7 @@ class Cluster(MajorityChecker):
 
     def commit(self, layout: str) -> None:
         assert self.find_refusal(layout) == ""
-        new = self.build(layout)
-        self._load(replace(new, overrides=bind_groups(self.config, new)), 8)
+        self._load(self.build(layout), 8)
 
     def _load(self, config: ClusterConfig, seconds: float) -> None:
         self.config = config
@@ -179,7 +177,6 @@ def test_standby_that_loads_a_version_first_does_not_take_the_group(size: int, o
         if c.find_refusal(new):
             c.world.run(0.05)
     config = c.build(new)
-    config = replace(config, overrides=bind_groups(c.config, config))
     hosts: set[str] = set()
     for machine in reversed(c.world.machines):
         machine.load_config(config)
