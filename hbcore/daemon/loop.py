@@ -151,7 +151,6 @@ class DaemonLoop:
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         found = [*([damaged] if damaged else []), *node_state.get_quarantined()]
         self._inputs.damaged_files = list({file.path: file for file in found}.values())  # hbcored's has the reason
-        stored = node_state.replace_lost_state(stored, config.groups)
         self._records = RecordStore(self._runtime)
         now = clock.now_ns()
         self._engine = Engine(
