@@ -11,6 +11,7 @@ does not encode subclasses of `str`, so call `str` on one before storing it in a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from string import Formatter
@@ -20,6 +21,7 @@ from hbcore.messages import CATALOG, format_message, i18n
 
 MAX_DEPTH = 12  # of nested messages; an alert about a failed load balancer reaches 9
 MAX_SIZE = 8192  # characters in a reference, and in each text that is rendered from one
+_CLAUSE_END = re.compile(r"\. |; |。|；")
 _ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited too
 
 # The arguments that code may read back with `get_argument`. A message keeps them even if its template does not mention
@@ -196,6 +198,16 @@ def remove_subject(text: str, subject: str) -> str:
     return _apply("@without-subject", text=text, subject=subject)
 
 
+def cut_before_command(text: str) -> str:
+    """Return the sentences or clauses of a message that precede the one with its first hbctl command; "" if none do."""
+    return _apply("@before-command", text=text)
+
+
+def _before_command(args: Mapping[str, str]) -> str:
+    head = args["text"].partition("`hbctl ")[0]
+    return head[: max((match.start() for match in _CLAUSE_END.finditer(head)), default=0)]
+
+
 def _after_first_sentence(args: Mapping[str, str]) -> str:
     text = args["text"]
     return text[len(i18n.first_sentence(text)) + 1 :].removeprefix(" ")
@@ -212,6 +224,7 @@ _OPERATIONS: dict[str, Callable[[Mapping[str, str]], str]] = {
     "@first": lambda args: i18n.first_sentence(args["text"]),
     "@rest": _after_first_sentence,
     "@without-subject": _without_subject,
+    "@before-command": _before_command,
 }
 
 

@@ -13,6 +13,7 @@ import os
 import subprocess
 import time
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -21,6 +22,7 @@ from msgspec.structs import replace
 
 from hbcore import python_argv
 from hbcore.api.analysis.outages import add_measured_downtime
+from hbcore.api.analysis.refusals import add_refusals
 from hbcore.api.command_support import PACEMAKER, list_verbs
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
@@ -516,6 +518,7 @@ class PacemakerBackend:
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
         self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}
         self._status = replace(status, alarms=[*alarms, *self._service_alarms])
+        self._status = add_refusals(self._status, partial(planner.find_refusal, now=self._observation))
         events = extract_events(state, self._operations, status.groups)
         recorded = {(event.at, event.id, event.node): event for event in events}
         for key in sorted(recorded.keys() - self._event_keys):

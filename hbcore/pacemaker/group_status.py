@@ -196,7 +196,7 @@ def _advise_on_unmanaged(group: str, context: ResourceContext) -> str:
         return coded("pcmk-repair-group-maintenance", group=group)
     blocker = context.causes.cluster_blocker
     is_cluster_wide = blocker is not None and blocker.code == "pcmk-why-maintenance"
-    return coded("step-end-maintenance" if is_cluster_wide else "pcmk-repair-inherited")
+    return coded("remedy-pcmk-why-maintenance" if is_cluster_wide else "pcmk-repair-inherited")
 
 
 def _is_lost(node: str, context: ResourceContext) -> bool:

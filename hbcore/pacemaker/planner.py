@@ -199,21 +199,30 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     return replace(planned, plan=add_digest(hazards.raise_level(plan, action, now)))
 
 
+def find_refusal(action: Action, now: Observation) -> Message | None:
+    """Return the refusal that an action gets before any of Pacemaker's tools is run, or None.
+
+    The tools can still refuse a move, an undo, or fencing without a device. The status advises none of these.
+    """
+    if refusal := check_verb(action.verb, PACEMAKER):
+        return refusal
+    if action.scope != "all":
+        return make_message("pcmk-scope", scope=action.scope)
+    if now.snapshot.get_property(MIGRATION_PROPERTY) == MIGRATION_PASSIVE:
+        return make_message("migration-in-progress")
+    refusal = _check_names(action, now.status) or _check_preconditions(action, now)
+    return refusal or (_check_fencing(action, now.status) if action.verb == "fence" else None)
+
+
 async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     status = now.status
     if action.verb == WHAT_IF_VERB:
         return CrmCommandPlan(await _plan_node_loss([action.node or "", *action.also], now), CrmCommand())
     level = {"group-stop": NAME_LEVEL, "fence": CONSENT_LEVEL}.get(action.verb, 2)
     plan = ActionPlan(action=action.verb, command="", effects=[], warnings=[], refusal=None, level=level)
-    if refusal := check_verb(action.verb, PACEMAKER):
+    if (refusal := find_refusal(action, now)) is not None:
         return CrmCommandPlan(replace(plan, refusal=refusal), CrmCommand())
     command = build_command(action, now)
-    if action.scope != "all":
-        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-scope", scope=action.scope)), command)
-    if now.snapshot.get_property(MIGRATION_PROPERTY) == MIGRATION_PASSIVE:
-        return CrmCommandPlan(replace(plan, refusal=make_message("migration-in-progress")), command)
-    if (refusal := _check_names(action, status) or _check_preconditions(action, now)) is not None:
-        return CrmCommandPlan(replace(plan, refusal=refusal), command)
     if action.verb == UNDO_VERB:
         return await _plan_undo(action, plan, command, now)
     if action.verb == "takeover":
@@ -538,6 +547,21 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
     return None
 
 
+def _check_fencing(action: Action, status: ClusterStatus) -> Message | None:
+    """Refuse to fence this node, or to confirm that a node is off unless it is lost."""
+    node = status.find_node(action.node)
+    if not action.confirm_off:
+        if node is None:
+            return make_message("pcmk-node-unavailable", node=action.node or "")
+        return make_message("fence-self", node=node.name) if node.name == status.node else None
+    if node is None or node.state not in ("unclean", "fencing", "offline"):
+        return make_message("pcmk-fence-not-pending", node=action.node or "")
+    has_link = any(item.peer == node.name and item.state == "up" for item in status.links)
+    if has_link or node.contact in ("self", "two-way"):
+        return make_message("fence-node-alive", node=node.name, contact="corosync")
+    return None
+
+
 def _check_restart(action: Action, group: GroupStatus, now: Observation) -> Message | None:
     """Refuse a restart that cannot finish. crm_resource would wait for its timeout while the resource is down."""
     nodes = {item.node for item in select_resources(action, group) if item.node}
@@ -745,11 +769,7 @@ async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> Act
     """Complete the plan for fencing a node: a device powers it off, and on again if it can."""
     status = now.status
     node = status.find_node(action.node)
-    if node is None or node.name == status.node:
-        return replace(
-            plan,
-            refusal=make_message("pcmk-node-unavailable" if node is None else "fence-self", node=action.node or ""),
-        )
+    assert node is not None, "_check_fencing has found it"
     devices = await _list_usable_devices(node.name, now)
     if not devices:
         return replace(plan, refusal=make_message("pcmk-no-device", node=node.name))
@@ -767,12 +787,7 @@ async def _plan_confirm_off(action: Action, plan: ActionPlan, now: Observation) 
     """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
     status = now.status
     node = status.find_node(action.node)
-    if node is None or node.state not in ("unclean", "fencing", "offline"):
-        return replace(plan, refusal=make_message("pcmk-fence-not-pending", node=action.node or ""))
-    if node.contact in ("self", "two-way") or any(
-        item.peer == node.name and item.state == "up" for item in status.links
-    ):
-        return replace(plan, refusal=make_message("fence-node-alive", node=node.name, contact="corosync"))
+    assert node is not None, "_check_fencing has found it"
     if node.state == "offline":
         return _mark_unchanged(plan, make_message("already-confirmed-off", node=node.name))
     _, actions = await run_scheduler("--live-check")

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis import incident_advice, incidents
+from hbcore.api.analysis import incidents
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.daemon.api import status as status_module
 from hbcore.engine import controller
 from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.daemon.advice import Advice, iter_advice
@@ -86,14 +87,14 @@ def test_r1_fires_for_a_missing_or_untrue_obstacle(
 
 
 @pytest.mark.system
-def test_r2_fires_if_the_advice_ignores_the_loss_of_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_r2_fires_if_the_advice_ignores_the_planner(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start_cluster(build_cluster(3))
     run_command(world, "maintenance-on")
     for machine in world.machines[1:]:
         machine.power_off()
     world.run(2)
     assert find_violated_rules(world) == set()
-    monkeypatch.setattr(incident_advice, "_STEPS_THAT_NEED_QUORUM", ())
+    monkeypatch.setattr(status_module, "find_refusal", lambda *_: None)
     assert find_violated_rules(world) == {"R2"}
 
 
@@ -171,7 +172,7 @@ def test_cleanup_is_not_advised_during_maintenance() -> None:
     run_command(world, "maintenance-on")
     status = status_of(standby)
     assert status is not None
-    assert "step-after-maintenance" in {incident.action.text.code for incident in incidents.list_incidents(status)}
+    assert "step-refused" in {incident.action.text.code for incident in incidents.list_incidents(status)}
     assert find_violated_rules(world) == set()
 
 

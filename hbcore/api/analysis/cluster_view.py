@@ -22,6 +22,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.analysis.refusals import omit_from_reasons
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import (
     Alarm,
@@ -80,7 +81,7 @@ def merge_statuses(status: ClusterStatus, peers: Iterable[PeerStatus]) -> Cluste
     members = {name: peer for name, peer in current.items() if name in own_side}
     # In the order of the configuration, so that the result does not depend on which node is asked.
     side = [statuses[node.name] for node in status.nodes if node.name in own_side]
-    return replace(
+    merged = replace(
         status,
         nodes=[_merge_node(node, members[node.name]) if node.name in members else node for node in status.nodes],
         groups=_GroupMerger(status, members, side).merge_groups(),
@@ -88,6 +89,7 @@ def merge_statuses(status: ClusterStatus, peers: Iterable[PeerStatus]) -> Cluste
         checks=[*status.checks, *(check for peer in current.values() for check in _list_checks(peer))],
         replicas=_merge_replicas(status.replicas, current.values()),
     )
+    return omit_from_reasons(merged)  # a peer's reason may advise what only that peer accepts
 
 
 def list_duplicates(status: ClusterStatus) -> list[str]:
@@ -275,8 +277,6 @@ class _GroupMerger:
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
         reasons.pop("why-left-to-peer", None)  # that peer has the reason
-        if "why-omitted" in reasons:  # a node with another version advises a start, which would be refused
-            reasons.pop("why-stopped-by-operator", None)
         # These do not explain why the other nodes do not start the group.
         ranks = {"why-standby-here": 1, "why-not-home": 2}
         return sorted(reasons.values(), key=lambda reason: ranks.get(reason.code, 0)) or group.reasons

@@ -1,4 +1,8 @@
-"""Choose what an operator should do next about an incident."""
+"""Choose what an operator should do next about an incident.
+
+This module decides which command would help, and whether it is safe to suggest. Whether it would be accepted is the
+planner's decision, which arrives in `ClusterStatus.refusals` (see `hbcore.api.analysis.refusals`).
+"""
 
 from __future__ import annotations
 
@@ -25,18 +29,18 @@ from hbcore.api.analysis.incident_findings import (
     get_nested_code,
     to_message,
 )
+from hbcore.api.analysis.refusals import omit_refused
 from hbcore.api.command_support import COMMAND_SUPPORT
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.status import Alarm, GroupStatus
-from hbcore.messages.coded_text import coded, find_remedy, get_argument
+from hbcore.messages.coded_text import coded, find_remedy, get_argument, split_first_sentence
 
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
 _DEFERRED_TAKEOVERS = ("why-home-absent", "why-home-unconfirmed", "why-takeover-scheduled")
 _FAILOVER_CONFIRMATIONS = ("failover-confirm", "failover-confirm-alone")
 # The remedies of these alarms override a protection, on the condition that the lost nodes are off.
 _OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
-_STEPS_THAT_NEED_QUORUM = ("step-end-maintenance", "step-fix-and-restart")
 
 
 class NextAction(ApiStruct, frozen=True, kw_only=True):
@@ -80,12 +84,9 @@ class Adviser:
             actions = [self._advise_on_failover() or repair]
         if (restoration := self._advise_on_override(story, repair)) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, repair]
-        if self._is_refused_in_maintenance(story, actions[0]):
-            step = coded("step-after-maintenance", step=actions[0].text)
-            actions[0] = replace(actions[0], text=to_message(step), command="", action=None)
-        if (prerequisite := self._advise_on_prerequisite(story, actions[0])) is not None:
+        if (prerequisite := self._advise_on_prerequisite(story)) is not None:
             actions.insert(0, prerequisite)
-        return actions
+        return [self._withhold_if_refused(action) for action in actions]
 
     def list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
         """Return the secondary actions, and each alarm's remedy unless an action already covers it."""
@@ -97,9 +98,8 @@ class Adviser:
                 steps.append(coded("step-with-command", step=action.text, command=action.command))
         has_cleanup = any(item.action is not None and item.action.verb == "cleanup" for item in actions)
         is_lost_node_running = self._evidence.silent_nodes != self._draft.lost
-        may_be_served = (
-            is_lost_node_running or self._evidence.has_sign_of_life()
-        )  # a failover would then fence that node
+        # A failover would fence a node that is still serving.
+        may_be_served = is_lost_node_running or self._evidence.has_sign_of_life()
         for finding in self._findings:
             if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
                 continue
@@ -108,11 +108,25 @@ class Adviser:
             is_foreign = finding.reporter != self._status.node  # its advice works only on the node that gives it
             if finding.code in _DEFERRED_TAKEOVERS and (may_be_served or is_foreign):
                 continue
-            remedy = find_remedy(finding.problem.coded)
+            remedy = self._find_remedy(finding.problem.coded)
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
             if remedy and not is_repeated and not (has_cleanup and finding.code in FAILURE_ACCOUNTS):
                 steps.append(remedy)
         return [to_message(step) for step in dict.fromkeys(steps)]
+
+    def _find_remedy(self, text: str) -> str:
+        return omit_refused(self._status, find_remedy(text))
+
+    def _is_refused(self, advice: NextAction) -> bool:
+        return self._status.find_refusal(advice.command) is not None
+
+    def _withhold_if_refused(self, advice: NextAction) -> NextAction:
+        """Replace a command that would be refused with the reason. The advice of that refusal is left out."""
+        refusal = self._status.find_refusal(advice.command)
+        if refusal is None:
+            return advice
+        text = coded("step-refused", step=advice.text, reason=split_first_sentence(refusal.coded)[0])
+        return replace(advice, text=to_message(text), command="", action=None)
 
     def _advise_on_cause(self) -> NextAction:
         story = self._story
@@ -169,46 +183,33 @@ class Adviser:
         command = format_action(action, self._status.display_names)
         return replace(repair, text=to_message(text), command=command, action=action)
 
-    def _is_refused_in_maintenance(self, story: Story, action: NextAction) -> bool:
-        """True if the action is a command for a group in maintenance, other than the cleanup of a blocked one."""
-        if action.action is None or self._status.is_pacemaker:
-            return False
-        if (
-            story.kind == "stop-failed" and "why-stop-fails" not in self._evidence.codes
-        ):  # otherwise the stop is being retried
-            return False
-        group = self._cluster.groups.get(action.action.group or "")
-        return group is not None and group.maintenance != "off"
-
-    def _advise_on_prerequisite(self, story: Story, action: NextAction) -> NextAction | None:
-        """Return what must be done first, if the action's command would be refused or have no effect now."""
-        is_change = story.kind == "change-incomplete"
+    def _advise_on_prerequisite(self, story: Story) -> NextAction | None:
+        """Return what must be done first, if the repair would have no effect now."""
         for group in (self._cluster.groups[item.group] for item in self._findings if item.code == GROUP_DOWN):
             for reason in group.reasons:  # neither a cleanup nor a repair would start an unmanaged group
-                if reason.code == "pcmk-group-unmanaged" and (remedy := find_remedy(reason.coded)):
+                if reason.code == "pcmk-group-unmanaged" and (remedy := self._find_remedy(reason.coded)):
                     return (
                         None if story.kind == "maintenance" else NextAction(text=to_message(remedy), group=group.name)
                     )
-        if not self._status.quorum.quorate and (is_change or action.text.code in _STEPS_THAT_NEED_QUORUM):
-            absent = [node for node in self._cluster.nodes if node not in self._cluster.reachable]
-            return self._advise("restore-nodes", node=", ".join(absent) or "-")
+        # The alarm quotes the refusal that `hbctl config apply` would get.
         alarms = (alarm for alarm in self._evidence.alarms if alarm.code == "alarm-change-incomplete")
         refusal = next(filter(None, (get_argument(alarm.coded, "reason") for alarm in alarms)), "")
-        if not is_change or not refusal:
+        if story.kind != "change-incomplete" or not refusal:
             return None
+        if not self._status.quorum.quorate:
+            absent = [node for node in self._cluster.nodes if node not in self._cluster.reachable]
+            return self._advise("restore-nodes", node=", ".join(absent) or "-")
         if get_nested_code(refusal) != "change-node-unreachable":
             return NextAction(text=to_message(refusal))
         node = get_name(refusal, "node")
-        if not self._may_confirm_off(node):
-            return self._advise("restore-nodes", node=node)
-        return self._advise("restore-or-confirm", action=Action(verb="fence", node=node, confirm_off=True), node=node)
+        advice = self._advise("restore-or-confirm", action=Action(verb="fence", node=node, confirm_off=True), node=node)
+        if self._may_be_off(node) and not self._is_refused(advice):
+            return advice
+        return self._advise("restore-nodes", node=node)
 
-    def _may_confirm_off(self, node: str) -> bool:
-        """True if this is a server that has lost the node, and has no sign that it is running."""
-        nodes = self._cluster.nodes
-        if node not in nodes or nodes[node].contact != "lost" or nodes[self._status.node].witness:
-            return False
-        if any(node in partition.nodes for partition in self._status.other_partitions):
+    def _may_be_off(self, node: str) -> bool:
+        """True unless the node shows a sign of life. The planner does not know what another partition has answered."""
+        if node not in self._cluster.nodes or any(node in item.nodes for item in self._status.other_partitions):
             return False
         return not any(get_alarm_kind(alarm.code).is_peer_alive for alarm in self._status.alarms)
 
@@ -245,27 +246,22 @@ class Adviser:
         if self._evidence.has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
         if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:
-            return self._refer_to_server(node) if self._cluster.nodes[self._status.node].witness else advice
+            is_witness = self._cluster.nodes[self._status.node].witness
+            return self._refer_to_server(node) if is_witness and self._is_refused(advice) else advice
         if running := [name for name in draft.lost if name not in self._evidence.silent_nodes]:
             return self._advise("repair-network", view="links", node=", ".join(running))
         if kind == "no-quorum":
-            if self._may_force_quorum():
-                return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
-            return self._advise("restore-nodes", node=node)
+            advice = self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
+            is_offered = not self._status.is_pacemaker and not self._is_refused(advice)  # Pacemaker lacks the command
+            return advice if is_offered else self._advise("restore-nodes", node=node)
         return self._advise_on_silent_nodes(kind, node)
 
     def _refer_to_server(self, lost_nodes: str) -> NextAction:
-        """Return a witness's advice in place of fencing. It has no fence devices, and cannot probe a node."""
+        """Return a witness's advice in place of the fencing or confirmation that it refuses."""
         for node in self._status.nodes:
             if not node.witness and node.contact == "two-way":
                 return self._advise("ask-peer", node=node.name)
         return self._advise("restore-nodes", node=lost_nodes)
-
-    def _may_force_quorum(self) -> bool:
-        """True if forcing quorum may be offered. A node that has just started knows nothing about the others."""
-        if self._status.is_pacemaker or self._cluster.nodes[self._status.node].witness:
-            return False
-        return all(node.contact != "never" for node in self._status.nodes)
 
     def _advise_on_failover(self, lost_nodes: str = "") -> NextAction | None:
         """Return the next step toward a failover that waits for an operator. `lost_nodes` defaults to the home."""
@@ -279,7 +275,7 @@ class Adviser:
             if lost and get_nested_code(advice) == "failover-move":
                 action = Action(verb="group-move", group=group.name, node=node)
                 return self._advise("start-group", action=action, node=lost, group=group.display_name)
-            if get_nested_code(advice) in _FAILOVER_CONFIRMATIONS and self._may_confirm_off(node):
+            if get_nested_code(advice) in _FAILOVER_CONFIRMATIONS and self._may_be_off(node):
                 action = Action(verb="fence", node=node, confirm_off=True)
                 return self._advise("confirm-and-move", action=action, node=node, group=group.display_name)
             if get_nested_code(advice) == "remedy-why-fencing-withheld" and (peer := get_argument(advice, "peer")):
@@ -347,7 +343,7 @@ class Adviser:
             action = Action(verb="maintenance-off", node=node.name)
             return self._advise("end-node-maintenance", action=action, node=node.name)
         reasons = node.reasons if lead.code == "health-node" else []
-        remedy = next(filter(None, (find_remedy(reason.coded) for reason in reasons)), "")
+        remedy = next(filter(None, (self._find_remedy(reason.coded) for reason in reasons)), "")
         return NextAction(text=to_message(remedy), node=node.name) if remedy else None
 
     def _find_key_mismatch(self, node: str) -> str:
@@ -377,7 +373,7 @@ class Adviser:
             command = COMMAND_SUPPORT["fence list"].alternative
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
-        text = coded(f"step-{cause.step}", **args) if cause.step else find_remedy(lead.problem.coded)
+        text = coded(f"step-{cause.step}", **args) if cause.step else self._find_remedy(lead.problem.coded)
         if not text:  # the problem itself is among the details, and is no advice
             command = command or _choose_diagnostic_command(cause, group)
             text = coded("step-diagnose", command=command)

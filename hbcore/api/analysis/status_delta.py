@@ -62,6 +62,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
         counters={},
         pending=0,
         reconciling=[],
+        refusals=[],
         links=[_stabilize_link(item, links.get(_link_key(item))) for item in current.links],
         groups=[_stabilize_group(item, groups.get(item.name)) for item in current.groups],
         pings=[_stabilize_ping(item, pings.get(item.name)) for item in current.pings],

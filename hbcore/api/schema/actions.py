@@ -12,6 +12,7 @@ from hbcore.api.schema.base import ApiStruct, Message
 MAX_PIN_DURATION_S = 365 * 86400
 MAX_UNDO_ID_CHARS = 4000  # below the length at which strings are truncated
 UNDO_VERB = "undo"
+NOT_JOINED = "command-not-joined"  # the code of a refusal that ends by itself, at the latest after `initdead`
 ACTION_UNDO_PREFIX = "a"  # begins every `ActionPlan.undo_id`, and no `ApplyResult.undo_id`
 NAME_LEVEL, CONSENT_LEVEL = 3, 4  # see `ActionPlan.level`
 Scope = Literal["all", "local", "foreign", "failback"]

@@ -663,6 +663,18 @@ class PartitionStatus(ApiStruct, frozen=True, kw_only=True):
     alarms: list[Alarm] = []
 
 
+class CommandRefusal(ApiStruct, frozen=True, kw_only=True):
+    """A command that the responding node would refuse now.
+
+    Attributes:
+        command: Its hbctl command line.
+        reason: The refusal, as "plan" would return it.
+    """
+
+    command: str
+    reason: Message
+
+
 class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     """A snapshot of the cluster, as seen by one node.
 
@@ -699,6 +711,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         reconciling: The groups whose committed definition a node that is up has yet to apply.
         accepted_risks: The acceptances in the responding node's configuration.
         other_partitions: In the merged view, the nodes that have answered although they are cut off.
+        refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
     """
 
     api: str
@@ -729,6 +742,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     reconciling: list[str] = []
     accepted_risks: list[RiskAcceptance] = []
     other_partitions: list[PartitionStatus] = []
+    refusals: list[CommandRefusal] = []
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -752,6 +766,10 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     def short_names(self) -> dict[str, str]:
         """The short name of each node, by its full name."""
         return build_short_names([node.name for node in self.nodes])
+
+    def find_refusal(self, command: str) -> Message | None:
+        """Return why the responding node would refuse an hbctl command line, if that is among `refusals`."""
+        return next((item.reason for item in self.refusals if item.command == command), None)
 
     def find_node(self, name: str | None) -> NodeStatus | None:
         """Return the node with this full name, or None."""

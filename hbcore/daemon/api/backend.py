@@ -24,6 +24,7 @@ from hbcore.api.command_support import HBCORED, check_verb, list_verbs
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
+    NOT_JOINED,
     Action,
     ActionPlan,
     ActionResponse,
@@ -49,8 +50,10 @@ from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
+from hbcore.daemon.api.joining import await_join, must_await_join
 from hbcore.daemon.api.peer_clients import PeerClients
-from hbcore.daemon.api.reasons import explain_awaited_proof, explain_silent_source, group_message_args
+from hbcore.daemon.api.reasons import explain_awaited_proof
+from hbcore.daemon.api.refusals import build_command, build_step_args, describe_refusal, explain_blocker
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
@@ -70,7 +73,7 @@ from hbcore.messages.time_format import format_duration
 from hbcore.model import events
 from hbcore.model.commands import CONSENT_LEVEL, PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
-from hbcore.model.override import CleanupOverride, Procedure
+from hbcore.model.override import CleanupOverride
 
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -221,6 +224,9 @@ class DaemonBackend:
 
     async def _plan(self, action: Action) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
         """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
+        if must_await_join(self._engine.state, action) and not await await_join(self._engine):
+            refusal = make_message(NOT_JOINED, node=self._engine.state.node_name)
+            return None, replace(self._make_empty_plan(action), refusal=refusal)
         if self._migration is not None:
             await self._migration.refresh(action.verb)
             if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
@@ -432,7 +438,8 @@ class DaemonBackend:
                 return []
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
-            raise ControlError.from_message(self._describe_refusal(refusal.code, refusal.message_args)) from None
+            message = describe_refusal(self._engine.state, refusal.code, refusal.message_args, now_ns)
+            raise ControlError.from_message(message) from None
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -441,18 +448,7 @@ class DaemonBackend:
         config = self._engine.state.config
         if refusal := check_verb(action.verb, HBCORED):
             return refusal
-        command = Command(
-            CommandVerb(action.verb),
-            (action.node or "").lower(),
-            action.group or "",
-            action.scope,
-            device=action.verb == "fence" and not action.confirm_off,
-            also=tuple(node.lower() for node in action.also),
-            resource=action.resource or "",
-            duration_s=action.duration_s,
-            ignore_arp=action.ignore_arp,
-            procedure=Procedure(action.procedure),
-        )
+        command = build_command(action)
         try:
             restore = decode_record(action.undo_id).changes if action.undo_id else ()
         except ControlError as error:
@@ -491,38 +487,24 @@ class DaemonBackend:
         text = coded(code, **_format_args(code, args, self._engine.state.config.display_names))
         return Message(code=code, text=add_remedy(text))
 
-    def _message_args(self, name: str, peer: str) -> dict[str, str]:
-        """Return the message arguments for a plan step that concerns the group `name` and the target node `peer`."""
-        state = self._engine.state
-        group = state.groups.get(name)
-        if group is None:
-            return {"group": name, "peer": peer}
-        return group_message_args(state, group, {}, clock.now_ns(), peer)
-
-    def _explain_blocker(self, code: str, name: str, target: str, args: Mapping[str, str]) -> str:
-        """Return why the group `name` cannot go to the node `target`, and the remedy."""
-        state = self._engine.state
-        # A node has contact with itself, so this blocker concerns the peer that has the group.
-        if code == Blocker.PEER_ONE_WAY and target == state.node_name and name in state.groups:
-            return add_remedy(explain_silent_source(state, state.groups[name], clock.now_ns()))
-        return add_remedy(coded(f"why-{code}", **self._message_args(name, target) | dict(args)))
-
     def _to_api_effects(
         self, steps: Iterable[PlanStep], names: Mapping[str, str], *, is_node_loss: bool = False, fenced: str = ""
     ) -> list[PlannedEffect]:
         """Convert the steps of a plan. `fenced` is the node that the command fences or confirms to be off."""
+        state, now_ns = self._engine.state, clock.now_ns()
         effects = []
         for step in steps:
             args = _format_args(step.code, (("group", step.subject), *step.args), names)
             message = None
-            if fenced and step.code == Blocker.HOME_ABSENT and self._message_args(step.subject, "")["home"] == fenced:
+            is_awaiting_home = bool(fenced) and step.code == Blocker.HOME_ABSENT
+            if is_awaiting_home and build_step_args(state, step.subject, "", now_ns)["home"] == fenced:
                 # The advice for the present state would be to get the proof that this command gives.
                 args["repair"] = coded("failover-move", group=args["group"], node=step.to or step.node)
             if step.code and step.kind == "blocked":
-                text = self._explain_blocker(step.code, step.subject, args.get("node", ""), args)
+                text = explain_blocker(state, step.code, step.subject, args.get("node", ""), args, now_ns)
                 message = Message(code=f"why-{step.code}", text=text)
             elif step.code:
-                text = coded(step.code, **self._message_args(step.subject, args.get("node", "")) | args)
+                text = coded(step.code, **build_step_args(state, step.subject, args.get("node", ""), now_ns) | args)
                 message = Message(code=step.code, text=add_remedy(text))
             effects.append(
                 PlannedEffect(
@@ -541,18 +523,10 @@ class DaemonBackend:
             effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
         )
 
-    def _describe_refusal(self, code: str, engine_args: tuple[tuple[str, str], ...]) -> Message:
-        args = name_groups(code, engine_args, self._engine.state.config.display_names)
-        if "reason" in args:
-            peer = args.get("other", args.get("node", ""))
-            group = dict(engine_args).get("group", "")
-            args["reason"] = self._explain_blocker(args["reason"], group, peer, args | {"node": peer})
-        return Message(code=code, text=add_remedy(coded(code, **args)))
-
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
-            refusal = self._describe_refusal(plan.refused, plan.refused_args)
+            refusal = describe_refusal(self._engine.state, plan.refused, plan.refused_args, clock.now_ns())
             return replace(self._make_empty_plan(action), refusal=refusal)
         changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
         fenced = plan.command.node if plan.command.verb is CommandVerb.FENCE else ""

@@ -237,8 +237,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     if group.phase is GroupPhase.STOPPING:
         cause, _ = group.lifecycle.stop_reason
         reason = coded(f"why-{cause}", **args)
-        if cause == Blocker.STOPPED and (state.is_wanted(group.name) or state.is_omitted(group.name)):
-            reason = coded(f"cause-{cause}")  # the advice to start it is obsolete, or would be refused
+        if cause == Blocker.STOPPED and state.is_wanted(group.name):
+            reason = coded(f"cause-{cause}")  # the advice to start it is obsolete
         stopping = make_message("stopping-because", reason=reason, **args)
         if any(member.stop_failures for member in group.lifecycle.resources):
             return [make_message("why-stop-fails", **args), stopping]
@@ -292,9 +292,9 @@ def _find_standby_reason(state: EngineState, group: Group, location: str, now_ns
 def _explain_failed_peer(
     state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int
 ) -> list[Message]:
-    """Return the message about the first peer that could not start the group, if there is one."""
+    """Return the message about the first live peer that could not start the group, if there is one."""
     for node, peer in state.peers.items():
-        if node != location and refuses_start(peer, group):
+        if node != location and refuses_start(peer, group) and node in state.live_peers(now_ns):
             args = group_message_args(state, group, inputs.failures, now_ns, node)
             return [make_message("why-start-failed-peer", **args)]
     return []

@@ -9,11 +9,13 @@ from __future__ import annotations
 import datetime as dt
 import time
 from collections.abc import Iterable, Iterator
+from functools import partial
 
 from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.api.analysis.alarms import KEY_MISMATCHES
+from hbcore.api.analysis.refusals import add_refusals
 from hbcore.api.errors import make_message
 from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema.base import Message
@@ -54,6 +56,7 @@ from hbcore.daemon.api.reasons import (
     has_left_blocked,
     list_reasons,
 )
+from hbcore.daemon.api.refusals import find_refusal
 from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_ping_up, list_ping_targets, to_unix_time
 from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
@@ -110,7 +113,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
     alarms = collect_alarms(state, inputs, now_ns)
     peer_alarms = expand_peer_alarms(state, alarms, inputs, now_ns)
     unrelated = {name: find_unrelated_links(state, peer, inputs.own_links) for name, peer in state.peers.items()}
-    return ClusterStatus(
+    status = ClusterStatus(
         api=API_VERSION,
         cluster=state.config.cluster,
         node=state.node_name,
@@ -151,6 +154,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
         reconciling=list_reconciling(state, now_ns),
         accepted_risks=[_build_acceptance(risk) for risk in inputs.accepted_risks],
     )
+    return add_refusals(status, partial(find_refusal, engine.state, inputs, now_ns))
 
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:

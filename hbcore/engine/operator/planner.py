@@ -121,18 +121,25 @@ class CommandRefusedError(Exception):
 
 def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Return what `command` would do in the current state. A refusal is reported in the plan's `refused` field."""
+    plan = plan_own_steps(state, command, now_ns)
+    if plan.refused:
+        return plan
+    plan = _add_fencing(state, _add_consequences(state, plan, now_ns), now_ns)
+    # Whatever its verb, a command that gets a node fenced is as dangerous as `hbctl node fence`.
+    is_fencing = any(step.code == FENCE_FIRST for step in plan.steps)
+    return replace(plan, level=CONSENT_LEVEL) if is_fencing and command.verb not in PREVIEW_ONLY else plan
+
+
+def plan_own_steps(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Like `plan_command`, without the effects on other groups. It has every refusal, but must not be executed."""
     if refusal := maintenance_plans.find_conflict(state, command, now_ns):
         return refusal
     try:
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
-        plan = _guard_homes(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
-        plan = _add_fencing(state, _add_consequences(state, plan, now_ns), now_ns)
+        return _guard_homes(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
-    # Whatever its verb, a command that gets a node fenced is as dangerous as `hbctl node fence`.
-    is_fencing = any(step.code == FENCE_FIRST for step in plan.steps)
-    return replace(plan, level=CONSENT_LEVEL) if is_fencing and command.verb not in PREVIEW_ONLY else plan
 
 
 def _require_quorum(state: EngineState, now_ns: int) -> None:
@@ -236,31 +243,24 @@ LOG_KIND_BY_VERB = {
 # -- Location and move helpers -----------------------------------------------------------------------------------------
 
 
-def forecast_placement(state: EngineState, overrides: OverrideSet, now_ns: int) -> dict[str, str]:
-    """Return the target placement that applies once all nodes have `overrides` instead of the present ones."""
-    future = dataclasses.replace(state, overrides=overrides)
-    enabled = [name for name in state.groups if future.is_enabled(name)]
-
-    def is_cleared(group: str) -> bool:
-        return overrides.get(CleanupOverride, group) != state.overrides.get(CleanupOverride, group)
-
-    assumed = Assumptions(
-        online=frozenset(node for node in state.config.nodes if state.is_standby(node) and not future.is_standby(node)),
-        started=frozenset(name for name in enabled if not state.is_enabled(name)),
-        cleared=frozenset(filter(is_cleared, enabled)),
-    )
-    return place_groups(future, now_ns, assumed)
-
-
-def _forecast_writes(state: EngineState, command: Command, now_ns: int, *writes: Override) -> dict[str, str]:
+def _forecast_writes(
+    state: EngineState, command: Command, now_ns: int, *writes: Override, subject: str = ""
+) -> dict[str, str]:
     """Return the target placement after the command has made `writes`, which are as in `CommandPlan.overrides`."""
-    return _forecast_plan(state, CommandPlan(command, overrides=writes), now_ns)
+    return _forecast_plan(state, CommandPlan(command, overrides=writes), now_ns, subject)
 
 
-def _forecast_plan(state: EngineState, plan: CommandPlan, now_ns: int) -> dict[str, str]:
+def _forecast_plan(state: EngineState, plan: CommandPlan, now_ns: int, subject: str = "") -> dict[str, str]:
+    """Return the target placement once all nodes have the plan's overrides. `subject` is as in `place_groups`."""
     if plan.command.verb is CommandVerb.SHUTDOWN:
         return place_groups(state, now_ns, Assumptions(lost=frozenset({state.node_name})))
-    return forecast_placement(state, _assume_executed(state, plan, now_ns).overrides, now_ns)
+    future = _assume_executed(state, plan, now_ns)
+    assumed = Assumptions(
+        online=frozenset(node for node in state.config.nodes if state.is_standby(node) and not future.is_standby(node)),
+        started=frozenset(name for name in state.groups if future.is_enabled(name) and not state.is_enabled(name)),
+        cleared=frozenset(filter(future.is_enabled, plan.list_subjects(CleanupOverride))),
+    )
+    return place_groups(future, now_ns, assumed, subject)
 
 
 def _build_move_step(
@@ -938,7 +938,8 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = _build_start_step(state, group, _forecast_writes(state, command, now_ns, lifted_stop), now_ns)
+    targets = _forecast_writes(state, command, now_ns, lifted_stop, subject=group.name)
+    step = _build_start_step(state, group, targets, now_ns)
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if step.kind == "blocked":
         expected = ()
@@ -1116,7 +1117,7 @@ def _plan_failure_reset(
         steps.append(PlanStep("override", group.name, state.node_name, code="plan-confirm-removed-node", args=args))
     preferred_node = state.failback_node(group)
     overrides = (CleanupOverride(group.name, confirms_stop=confirms_stop),)
-    targets = _forecast_writes(state, command, now_ns, *overrides)
+    targets = _forecast_writes(state, command, now_ns, *overrides, subject=group.name)
     failback_step = None
     if steps:
         failback_step = _build_failback_step(state, group, preferred_node, targets, now_ns, FAILURE_BLOCKERS)

@@ -62,10 +62,17 @@ class Assumptions(Struct, frozen=True):
 NO_ASSUMPTIONS = Assumptions()
 
 
-def place_groups(state: EngineState, now_ns: int, assumed: Assumptions = NO_ASSUMPTIONS) -> dict[str, str]:
-    """Return the node on which each group belongs, by name; "" if it will not run."""
-    options = {name: _list_options(state, group, now_ns, assumed) for name, group in state.groups.items()}
-    return assign_nodes([group.configured for group in state.groups.values()], options)
+def place_groups(
+    state: EngineState, now_ns: int, assumed: Assumptions = NO_ASSUMPTIONS, subject: str = ""
+) -> dict[str, str]:
+    """Return the node on which each group belongs, by name; "" if it will not run.
+
+    If `subject` names a group, the result omits the groups that cannot affect that one.
+    """
+    scope = state.constraint_index.find_scope(subject) if subject else state.groups
+    groups = [group for name, group in state.groups.items() if name in scope]
+    options = {group.name: _list_options(state, group, now_ns, assumed) for group in groups}
+    return assign_nodes([group.configured for group in groups], options)
 
 
 def find_target(state: EngineState, group: Group, now_ns: int, *, leaving: str = "") -> str:

@@ -411,6 +411,8 @@ MESSAGES: dict[str, str] = {
     "links, or power that node off. If the network answers for it: `hbctl fence confirm NODE --ignore-arp`",
     "force-watchdog": "{group} is still active on this node, and the other nodes may be waiting for the watchdog to "
     "reset it. Try again once the group has stopped",
+    "command-not-joined": "{node} has just started, and has not heard its peers yet. Try again when it has joined "
+    "them, or after initdead",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
     "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off",

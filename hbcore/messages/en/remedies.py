@@ -1,7 +1,8 @@
 """What to do about an alarm. The alarm's own text states only the facts.
 
 "remedy-CODE" belongs to the message CODE, and may use its arguments; see `hbcore.messages.coded_text.find_remedy`. An
-alarm needs none if the step of its incident says it all.
+alarm needs none if the step of its incident says it all. While the first command of a remedy would be refused, only
+the sentences before it are shown.
 """
 
 MESSAGES: dict[str, str] = {
@@ -14,10 +15,10 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-not-confirmed-off": "Start hbcored on {node}, or run `hbctl node fence {node}`",
     "remedy-alarm-incompatible-version": "On each node that is not upgraded yet, one at a time, run `systemctl stop "
     "hbcored`, install the new version, and run `systemctl start hbcored`",
-    "remedy-alarm-left-blocked": "To continue without {node}, power it off, then run `hbctl fence confirm {node}`",
+    "remedy-alarm-left-blocked": "To continue without {node}, power it off. Then run `hbctl fence confirm {node}`",
     "remedy-why-vip-answers": "If {peer} is off and the network answers for it, run `hbctl fence confirm {peer} "
     "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
-    "remedy-why-host-answers": "To fail over, power {peer} off, then run `hbctl fence confirm {peer}`. If the network "
+    "remedy-why-host-answers": "To fail over, power {peer} off. Then run `hbctl fence confirm {peer}`. If the network "
     "answers for it, add --ignore-arp, and see `arp_replies: untrusted` in hbcore.yaml",
     "remedy-why-fencing-withheld": "If {peer} has hung, run `hbctl node fence {peer}`. If the network answers even for "
     "machines that are off, see `arp_replies: untrusted` in hbcore.yaml",
