@@ -756,6 +756,8 @@ class GroupLifecycle:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
             return self._next_monitors(self.resources, now_ns, next_op)
+        if self.phase is GroupPhase.FOUND and self.is_managed:
+            return self._watch_found_resources(now_ns, next_op)
         if self.phase is GroupPhase.RECOVERING:
             return self._next_recovery_stop(now_ns, next_op)
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
@@ -785,6 +787,13 @@ class GroupLifecycle:
     def _next_monitors(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
         due = [entry for entry in entries if 0 < entry.next_monitor_ns <= now_ns and not entry.op]
         return self._query_statuses(due, Operation.MONITOR, next_op)
+
+    def _watch_found_resources(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Monitor what the cluster has started. The wait for ownership or for another node may last indefinitely."""
+        watched = [entry for entry in self.running if entry.record is RecordStage.STARTED]
+        for entry in (entry for entry in watched if not entry.next_monitor_ns):
+            entry.schedule_monitor(now_ns, entry.resource.policy.monitor_ns)
+        return self._next_monitors(watched, now_ns, next_op)
 
     def _next_standby_probes(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Search for stray copies. A probe soon after a stop shows whether the status can reveal one."""

@@ -17,6 +17,7 @@ from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, Operation
 
 STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is repeated
 EARLY_MONITOR_NS = SECOND  # a service that crashes soon after a start, or outlives a stop, is noticed after this long
+SLOW_STATUS_DIVISOR = 4  # a monitor is overdue after this fraction of its timeout
 MIN_SETTLE_POLL_NS = 100 * MS
 STANDBY_PROBE_NS = 60 * SECOND
 AGENT_UPDATE_NS = 60 * SECOND  # how long an agent may be missing, as during a package upgrade, before it counts as lost
@@ -259,21 +260,28 @@ class ResourceState(Struct):
         return self.state is ResourcePhase.FAILED and must_move
 
     def is_monitor_overdue(self, now_ns: int) -> bool:
-        """True if the started resource is monitored, and its last monitor had no result or is too long ago."""
+        """True if the started resource is monitored, and its last monitor had no result or is too long ago.
+
+        A hung service often makes its status hang too, so the resource does not pass for healthy until the timeout.
+        """
         if not self.resource.is_monitored or self.start_evidence is StartEvidence.SETTLING:
             return False
         if self.finding is not None:
             return self.finding is MonitorFinding.UNKNOWN
         policy = self.resource.policy
-        return now_ns - self.verified_ns > policy.monitor_ns + policy.status_ns
+        return now_ns - self.verified_ns > policy.monitor_ns + policy.status_ns // SLOW_STATUS_DIVISOR
 
     def has_lost_agent(self, now_ns: int) -> bool:
-        """True if the monitors or repeated probes have lacked the agent for longer than an update takes."""
+        """True if the monitors or repeated probes have lacked the agent for longer than an update takes.
+
+        A new daemon does not wait again if its predecessor had begun to stop the resource, which no update can undo.
+        """
         is_unknown = self.finding is MonitorFinding.UNKNOWN or (
             self.state is ResourcePhase.UNKNOWN and self.retry_ns > 0
         )
         since_ns = self.agent_missing_since_ns
-        return is_unknown and since_ns > 0 and now_ns - since_ns >= AGENT_UPDATE_NS
+        is_overdue = self.record is RecordStage.STOPPING or now_ns - since_ns >= AGENT_UPDATE_NS
+        return is_unknown and since_ns > 0 and is_overdue
 
     def schedule_monitor(self, now_ns: int, delay_ns: int) -> None:
         """Schedule the next monitor, unless the resource is not monitored."""
@@ -403,11 +411,16 @@ class ResourceState(Struct):
         return MonitorFinding.FAILED
 
     def evaluate_standby_probe(self, now_ns: int, outcome: OperationOutcome) -> MonitorFinding | None:
-        """Like `evaluate_monitor`, for a resource that is stopped on this node."""
+        """Like `evaluate_monitor`, for a resource that is stopped on this node.
+
+        Just after a stop, "running" may come from a service that is still exiting, or from a status that never says
+        anything else. It is believed once it has lasted for an interval, if that status has ever said "stopped".
+        """
         self.schedule_monitor(now_ns, STANDBY_PROBE_NS)
         if outcome in NOT_RUNNING_OUTCOMES or self.is_shared:
             return None
-        if outcome is OperationOutcome.RUNNING and self.stop_evidence is not StopEvidence.UNVERIFIED:
+        is_confirmed = self.finding is MonitorFinding.NOT_STOPPED and self.has_said_stopped
+        if outcome is OperationOutcome.RUNNING and (is_confirmed or self.stop_evidence is not StopEvidence.UNVERIFIED):
             return MonitorFinding.STRAY
         self.schedule_monitor(now_ns, min(STANDBY_PROBE_NS, self.resource.policy.monitor_ns))  # to end the warning soon
         return MonitorFinding.NOT_STOPPED

@@ -206,6 +206,8 @@ class PeerView(Struct):
         if event.at_ns - self.heard_ns >= self.timing.deadtime_ns:
             self.heard_since_ns = event.at_ns
             self.has_matched_overrides = False
+            if self.fence_attempt.error:  # that failure must neither delay nor explain the next loss of this node
+                self.fence_attempt.retry_ns, self.fence_attempt.error = 0, ""
         self.heard_ns = max(self.heard_ns, event.at_ns)
         is_first = self.last_header is None
         self.last_header = header

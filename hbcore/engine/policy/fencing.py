@@ -30,7 +30,8 @@ from hbcore.model.effects import CancelFence, FenceNode, LogEvent, PermitFence
 from hbcore.model.events import FenceFinished
 from hbcore.model.override import FencingOverride, IgnoreArpOverride, NoSbdOverride, OffOverride, OffProof, Tombstone
 
-FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
+MIN_RETRY_NS, MAX_RETRY_NS = 5 * SECOND, 30 * SECOND  # the pause after all devices have failed
+WRONG_TARGET_RETRY_NS = 60 * SECOND  # the pause after a device has reported success, but the node has kept running
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
 PROMPT_ANSWER_NS = 2 * SECOND  # a device that takes longer may have been unreachable
 AGENT_CALLS_PER_DEVICE = 4  # status, off, status, and on if its batch fails; a retry shares the timeout of the first
@@ -55,8 +56,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
         if not state.uses_majority:
             fence_turns.track_held_groups(state, peer, now_ns)
         if attempt.status_only and peer.heard_ns:  # a query that found it powered on must not delay a later fence
-            attempt.retry_ns = 0
-            attempt.error = ""
+            attempt.retry_ns, attempt.error = 0, ""
         if attempt.started_ns:
             yield from _continue_attempt(state, peer, now_ns)
         elif attempt.requested:
@@ -184,7 +184,12 @@ def _may_go_first(state: EngineState, peer: PeerView, causes: list[tuple[Group, 
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
-    """Record the result of a fencing attempt. A failed attempt may be repeated after `FENCE_RETRY_NS`."""
+    """Record the result of a fencing attempt.
+
+    A failed attempt is repeated after a pause as long as the node's silence so far, which doubles it each time. A device
+    that was briefly busy then costs seconds, and a broken one does not flood the log. A node that is heard may still be
+    serving other groups, so it gets the longest pause.
+    """
     peer = state.peers[event.node]
     attempt = peer.fence_attempt
     attempt.started_ns = attempt.ready_ns = 0
@@ -192,7 +197,8 @@ def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> No
     if event.error and attempt.cancelled:
         state.log.append(LogEvent("fence-canceled", (("node", event.node),), "info", "fence", event.node))
     elif event.error:
-        attempt.retry_ns = now_ns + FENCE_RETRY_NS
+        silent_ns = peer.silent_ns(now_ns) if peer.state(now_ns) is PeerState.LOST else MAX_RETRY_NS
+        attempt.retry_ns = now_ns + min(max(silent_ns, MIN_RETRY_NS), MAX_RETRY_NS)
         args = (("node", event.node), ("error", event.error))
         if not attempt.status_only:  # status queries repeat indefinitely, and the alarm already covers them
             state.log.append(LogEvent("fence-failed", args, "error", "failure", event.node))
@@ -236,7 +242,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
     if max(peer.heard_ns, peer.unreadable_ns) > attempt.confirmed_off_ns + IN_FLIGHT_GRACE_NS:
         attempt.confirmed_off_ns = 0
         if peer.incarnation <= attempt.incarnation:  # the device acted on another machine
-            attempt.retry_ns = now_ns + FENCE_RETRY_NS
+            attempt.retry_ns = now_ns + WRONG_TARGET_RETRY_NS
         return
     if peer.state(now_ns) not in (PeerState.LOST, PeerState.LEFT):
         return

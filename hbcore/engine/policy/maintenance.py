@@ -137,7 +137,16 @@ def find_instances(state: EngineState, group: Group, now_ns: int) -> list[str]:
 
 
 def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, list[str]]:
-    """Return the message code of what keeps the group in maintenance and the nodes concerned, or ("", [])."""
+    """Return the message code of what keeps the group in maintenance and the nodes concerned, or ("", []).
+
+    A primary also waits for its ordered dependents. It could neither recover nor move while one of them stays frozen.
+    """
+    frozen = (other for other in dependents.list_dependents(state, group) if state.maintenance_of(other.name))
+    obstacles = (_find_own_exit_obstacle(state, member, now_ns) for member in (group, *frozen))
+    return next((obstacle for obstacle in obstacles if obstacle[0]), ("", []))
+
+
+def _find_own_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, list[str]]:
     instances = find_instances(state, group, now_ns)
     if len(instances) > 1:
         return DUPLICATE, instances

@@ -56,9 +56,10 @@ def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
 
 def find_ownership_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     inputs = decision_inputs(state, group, now_ns)
+    row = select_row(group.is_owner, inputs)
     if group.is_owner:
-        return _find_ownership_doubt(state, group, inputs, now_ns)
-    return _find_claim_obstacle(state, group, inputs, select_row(False, inputs), now_ns) or Obstacle.CLAIMING
+        return _find_ownership_doubt(state, group, inputs, now_ns) or row.obstacle
+    return _find_claim_obstacle(state, group, inputs, row, now_ns) or Obstacle.CLAIMING
 
 
 def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
@@ -345,10 +346,12 @@ def _refine_row_obstacle(
     state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
 ) -> str:
     """Return the row's obstacle or, if that would not end the wait by itself, the one behind it."""
-    # An ineligible node hardly probes, and one that has started alone waits whatever the row says.
+    # An ineligible node hardly probes. One that has started alone, or is shutting down, waits whatever the row says.
     is_alone = eligibility.must_wait_for_peer(state, group, now_ns) and inputs.vip is not VipStatus.PEER
     is_waiting = row.action is TableAction.WAIT and inputs.peer is PeerState.LOST
-    if (is_alone or is_waiting) and (blocker := eligibility.find_local_blocker(state, group, now_ns)):
+    if (is_alone or is_waiting or state.membership.leaving) and (
+        blocker := eligibility.find_local_blocker(state, group, now_ns)
+    ):
         return blocker
     match row.obstacle:
         case Obstacle.INITDEAD if state.peer.may_be_incompatible:
@@ -361,7 +364,9 @@ def _refine_row_obstacle(
             is_only_assumed = not state.peer_base_ips and not state.peer.heard_ns  # there is no address to probe
             return Blocker.STARTED_ALONE if is_only_assumed else Obstacle.HOST_ANSWERS
         case Obstacle.PROBING_ADDRESS:
-            return _find_stop_doubt(state, group, inputs, now_ns) or row.obstacle
+            # A probe cannot be sent without a carrier, so its result would never come.
+            unprobed = Blocker.NO_CARRIER if group.network_lost_ns else row.obstacle
+            return _find_stop_doubt(state, group, inputs, now_ns) or unprobed
         case Obstacle.ADDRESS_ANSWERS if inputs.connectivity is Connectivity.FAILED:
             # A node without connectivity stops probing, so the veto outlasts the replies.
             if now_ns - group.address_probe.peer_answered_ns > VETOED_PROBE_GAP_NS:

@@ -126,7 +126,7 @@ class DecisionInputs(Struct, frozen=True):
 class DecisionRow(Struct, frozen=True):
     """One row of the table. `name` is its label in safety.md 4; a label can cover several rows.
 
-    `obstacle` is the reason why the row does not let a non-owner claim the group.
+    `obstacle` is the reason why the row does not let a non-owner claim the group, or the owner start it.
     """
 
     name: str
@@ -162,10 +162,15 @@ OWNER_ROWS: tuple[DecisionRow, ...] = (
         ),
         TableAction.KEEP_WITH_ALARM,
     ),
-    DecisionRow("O7", lambda i: is_alone(i) and i.connectivity is Connectivity.FAILED, TableAction.ISOLATED),
+    DecisionRow(
+        "O7",
+        lambda i: is_alone(i) and i.connectivity is Connectivity.FAILED,
+        TableAction.ISOLATED,
+        Obstacle.PING_TARGET_LOST,
+    ),
     DecisionRow("O8", lambda i: i.connectivity is Connectivity.SUSPENDED and i.neighbour_reachable, TableAction.KEEP),
     DecisionRow("O4", lambda i: i.connectivity_ok or i.peer_host_reachable, TableAction.KEEP),
-    DecisionRow("O6", lambda i: True, TableAction.AWAIT_LEASE_EXPIRY),
+    DecisionRow("O6", lambda i: True, TableAction.AWAIT_LEASE_EXPIRY, Obstacle.PING_TARGET_LOST),
 )
 
 

@@ -205,7 +205,7 @@ MESSAGES: dict[str, str] = {
     "failed-unknown-cause": "failed on {node}",
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
-    "why-leaving": "hbcored is shutting down",
+    "why-leaving": "hbcored is shutting down on {node}",
     "why-config-differs": "the nodes do not have the same configuration yet",
     "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node",
     "why-script-missing-here": "a required script is missing on {node}",

@@ -449,7 +449,14 @@ class EditScenario:
         working = dict(machine.agents)
         self.checker.count("fault failing-stop")
         machine.agents = {key: replace(behavior, failing=frozenset({"stop"})) for key, behavior in working.items()}
-        self.world.schedule(duration_ns, lambda: machine.agents.update(working))
+
+        def restore() -> None:
+            lacked_agent = machine.lacks_agent(*machine.config.groups)
+            machine.agents.update(working)
+            if machine.daemon is not None and lacked_agent != machine.lacks_agent(*machine.config.groups):
+                machine.daemon.inspect_host()  # a real daemon does so periodically
+
+        self.world.schedule(duration_ns, restore)
 
     def repair(self) -> None:
         """End all faults. The agents stay as slow as they are."""

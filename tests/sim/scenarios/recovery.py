@@ -16,6 +16,7 @@ from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.influence import find_primary, is_avoided
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
+from hbcore.model.override import MaintenanceOverride
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
@@ -62,11 +63,20 @@ def await_service(world: SimWorld) -> None:
     """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
     L1 reports a violation only after about a minute. A repair or a command during that time could hide the defect.
+    The operator only completes the end of a maintenance, which by design waits while a group runs twice.
     """
     strict = world.checker.strict
     assert strict is not None
+
+    def has_verdict() -> bool:
+        for machine in world.machines:
+            for override in machine.engine.state.overrides.all() if machine.engine is not None else ():
+                if isinstance(override, MaintenanceOverride) and override.ending:
+                    _stop_surplus_copy(machine, override.subject)
+        return not strict.is_waiting
+
     run_until(world, lambda: is_all_served(world), CONTACT_S)
-    run_until(world, lambda: not strict.is_waiting, OUTAGE_LIMIT_S)
+    run_until(world, has_verdict, OUTAGE_LIMIT_S)
     run_until(world, lambda: not is_outage_unreported(world), FALSE_OK_LIMIT_S)
 
 
@@ -77,6 +87,14 @@ def repair(world: SimWorld) -> None:
         machine.failing_checks.clear()
         faults.repair_agents(machine)
     faults.repair_all(world)
+
+
+def _stop_surplus_copy(machine: SimMachine, group: str) -> None:
+    """Stop a copy that keeps the group's maintenance from ending, as the alarm demands."""
+    world = machine.world
+    if sum(world.has_resources(one, group) for one in world.machines) > 1:
+        surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
+        machine.kernel.services -= {key for key in surplus if key[0] == group}
 
 
 def end_overrides(world: SimWorld) -> bool:
@@ -100,9 +118,8 @@ def end_overrides(world: SimWorld) -> bool:
                 is_done = False
                 if not maintenance.ending:
                     machine.run_command(CommandVerb.MAINTENANCE_OFF)
-                elif sum(world.has_resources(one, name) for one in world.machines) > 1:  # it prevents the end
-                    surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
-                    machine.kernel.services -= {key for key in surplus if key[0] == name}
+                else:
+                    _stop_surplus_copy(machine, name)
             if not state.is_enabled(name):
                 is_done = False
                 if not world.active_nodes(name) and not any(other.is_enabled(name) for other in states.values()):

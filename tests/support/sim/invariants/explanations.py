@@ -175,10 +175,14 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
 
 
 def _has_started(machine: SimMachine, group: GroupDef) -> bool:
-    """True if the machine serves the group, and no crash has interrupted the start of one of its resources."""
+    """True if the machine serves the group, and each start has ended, with the first pass of a resource's check."""
     record = machine.kernel.records.get(group.name)
-    is_interrupted = record is not None and any(one.stage is RecordStage.STARTING for one in record.resources)
-    return is_known_to_serve(machine, group) and not is_interrupted
+    checked = {resource.name for resource in group.resources if resource.check}
+    is_unfinished = record is not None and any(
+        one.stage is RecordStage.STARTING or (one.name in checked and one.long_start_since_ns)
+        for one in record.resources
+    )
+    return is_known_to_serve(machine, group) and not is_unfinished
 
 
 def _has_any_resource(machine: SimMachine, group: GroupDef) -> bool:
