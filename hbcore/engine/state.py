@@ -455,10 +455,6 @@ class EngineState:
         ]
         return max(peer.incarnation or self.unix_s(now_ns), *voted_incarnations, 1)
 
-    def is_lost_to_majority(self, peer: PeerView, now_ns: int) -> bool:
-        """True if a majority of the nodes, including this one, has had no contact with a lost peer for a deadtime."""
-        return peer.state(now_ns) is PeerState.LOST and peer.unreachable_since_ns > 0
-
     def address_lifetime_ns(self, peer: PeerView) -> int:
         """Return the lifetime (`valid_lft`) of a peer's non-exclusive addresses."""
         return address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns)) * SECOND

@@ -68,6 +68,14 @@ class Command(Struct, frozen=True):
     procedure: Procedure = Procedure.NONE
 
 
+class CommandRefusedError(Exception):
+    """The command is not valid in the current state. `code` and `message_args` identify the message to show."""
+
+    def __init__(self, code: str, **args: str) -> None:
+        super().__init__(code)
+        self.code, self.message_args = code, tuple(args.items())
+
+
 class PlanStep(Struct, frozen=True):
     """One expected consequence of a command."""
 

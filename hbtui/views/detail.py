@@ -375,6 +375,6 @@ def render_event(event: ClusterEvent, view: ViewContext) -> Lines:
         lines.append(labeled_line("by", (actor.name or "?", "calm"), (f"   {', '.join(parts)}", "text")))
         if actor.reason:
             lines.append(labeled_line("reason", (actor.reason, "text")))
-    elif event.kind != "config":  # the text of such an event names its author, if that is known
+    elif event.kind not in ("config", "fence"):  # an operator may be their author, whom the event need not name
         lines.append(labeled_line("by", (format_message("tui-by-cluster"), "muted")))
     return lines

@@ -246,6 +246,8 @@ class Adviser:
         if self._evidence.has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
         if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:
+            if local := self._advise_on_own_network():
+                return local
             is_witness = self._cluster.nodes[self._status.node].witness
             return self._refer_to_server(node) if is_witness and self._is_refused(advice) else advice
         if running := [name for name in draft.lost if name not in self._evidence.silent_nodes]:
@@ -255,6 +257,18 @@ class Adviser:
             is_offered = not self._status.is_pacemaker and not self._is_refused(advice)  # Pacemaker lacks the command
             return advice if is_offered else self._advise("restore-nodes", node=node)
         return self._advise_on_silent_nodes(kind, node)
+
+    def _advise_on_own_network(self) -> NextAction | None:
+        """Return how to reconnect this node if it is unplugged. Its peers are then probably serving, and not off.
+
+        A direct cable loses its carrier with the peer's power too, so the ping targets must be silent as well.
+        """
+        status = self._status
+        is_cut_off = len(self._cluster.reachable) == 1 and {ping.state for ping in status.pings} == {"down"}
+        alarm = next((alarm for alarm in status.alarms if alarm.code == "alarm-carrier"), None)
+        if not is_cut_off or alarm is None:
+            return None
+        return NextAction(text=to_message(find_remedy(alarm.coded)), view="links", node=status.node)
 
     def _refer_to_server(self, lost_nodes: str) -> NextAction:
         """Return a witness's advice in place of the fencing or confirmation that it refuses."""

@@ -71,7 +71,15 @@ from hbcore.messages.coded_text import add_remedy, coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration
 from hbcore.model import events
-from hbcore.model.commands import CONSENT_LEVEL, PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import (
+    CONSENT_LEVEL,
+    PREVIEW_ONLY,
+    Command,
+    CommandPlan,
+    CommandRefusedError,
+    CommandVerb,
+    PlanStep,
+)
 from hbcore.model.effects import LogEvent
 from hbcore.model.override import CleanupOverride
 
@@ -437,7 +445,7 @@ class DaemonBackend:
                 config_forecast.require_admission(state, proposed, now_ns)
                 return []
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
-        except planner.CommandRefusedError as refusal:
+        except CommandRefusedError as refusal:
             message = describe_refusal(self._engine.state, refusal.code, refusal.message_args, now_ns)
             raise ControlError.from_message(message) from None
 

@@ -22,12 +22,11 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
-from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy import admission, eligibility, home, influence, moves
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import Assumptions, list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import Command, CommandPlan, CommandRefusedError, CommandVerb, PlanStep
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract

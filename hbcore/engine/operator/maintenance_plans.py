@@ -13,7 +13,15 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.policy import dependents, home, maintenance
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
+from hbcore.model.commands import (
+    MAINTENANCE_VERBS,
+    Command,
+    CommandPlan,
+    CommandRefusedError,
+    CommandVerb,
+    MessageArgs,
+    PlanStep,
+)
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.override import MaintenanceOverride, NodeMaintenanceOverride, Override, Tombstone
 from hbcore.model.undo import SettingKind
@@ -23,8 +31,8 @@ SETTLED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.STA
 
 def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan freezing the groups in the command's scope."""
-    if refusal := _check_scope(state, command) or _check_cluster(state, command, now_ns):
-        return refusal
+    _check_scope(state, command)
+    _check_cluster(state, now_ns)
     steps, overrides, awaited = [], list[Override](), set[str]()
     for group in dependents.include_related(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
@@ -35,8 +43,8 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
             continue
         for node, run_state in states.items() if current is None else ():
             if run_state not in SETTLED_STATES:
-                return _refuse(
-                    command, "group-in-transition", group=group.name, node=node, state=run_state.name.lower()
+                raise CommandRefusedError(
+                    "group-in-transition", group=group.name, node=node, state=run_state.name.lower()
                 )
         steps.append(PlanStep("keep", group.name, owner, code="plan-maintenance-on"))
         overrides.append(MaintenanceOverride(group.name, owner))
@@ -57,23 +65,22 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
             steps.append(PlanStep("mode", node, node, code="mode-maintenance", args=(("node", node),)))
             overrides.append(NodeMaintenanceOverride(node))
     if not overrides:
-        return _refuse(command, "already-in-maintenance")
+        raise CommandRefusedError("already-in-maintenance")
     return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
 
 
 def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan ending the maintenance of the groups and nodes in the command's scope."""
-    if refusal := _check_scope(state, command):
-        return refusal
+    _check_scope(state, command)
     steps, overrides = [], list[Override]()
     warnings: list[tuple[str, MessageArgs]] = []
     ending = _select_ending(state, command)
     for name, current in ending.items():
         group = state.groups[name]
         if dependent := _find_frozen_dependent(state, group, ending):
-            return _refuse(command, "maintenance-of-dependent", group=name, dependent=dependent)
+            raise CommandRefusedError("maintenance-of-dependent", group=name, dependent=dependent)
         if state.is_in_maintenance(current.owner) and current.owner not in _select_nodes(state, command):
-            return _refuse(command, "maintenance-of-node", group=group.name, node=current.owner)
+            raise CommandRefusedError("maintenance-of-node", group=group.name, node=current.owner)
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
         if code in (maintenance.DUPLICATE, maintenance.UNACCOUNTED, maintenance.PARTLY_MOVED):
             warnings.append((code, (("group", group.name), ("nodes", ", ".join(nodes)))))
@@ -95,42 +102,39 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
             steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
             overrides.append(Tombstone.of(NodeMaintenanceOverride, node))
     if not overrides:
-        return _refuse(command, "not-in-maintenance")
+        raise CommandRefusedError("not-in-maintenance")
     return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
 
 
-def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
-    """Return the refusal of any other command for a group in maintenance, or None.
+def require_no_conflict(state: EngineState, command: Command, now_ns: int) -> None:
+    """Raise CommandRefusedError for any other command for a group in maintenance.
 
     A failed stop may be cleared, because it keeps the maintenance from beginning or ending.
     """
     group = state.groups.get(command.group)
-    if group is None or state.maintenance_of(group.name) is None:
-        return None
+    if group is None or state.maintenance_of(group.name) is None or command.verb in MAINTENANCE_VERBS:
+        return
     blocked = state.live_run_states(group, now_ns).keys() & state.blocked_nodes(group)
-    if command.verb in MAINTENANCE_VERBS or (blocked and command.verb is CommandVerb.CLEANUP):
-        return None
-    return _refuse(command, "group-in-maintenance", group=group.name)
+    if not blocked or command.verb is not CommandVerb.CLEANUP:
+        raise CommandRefusedError("group-in-maintenance", group=group.name)
 
 
-def _check_scope(state: EngineState, command: Command) -> CommandPlan | None:
+def _check_scope(state: EngineState, command: Command) -> None:
     if command.node and command.group:
-        return _refuse(command, "maintenance-one-scope")
+        raise CommandRefusedError("maintenance-one-scope")
     if command.group and command.group not in state.groups:
-        return _refuse(command, "no-such-group", group=command.group, known=", ".join(state.groups))
-    return None
+        raise CommandRefusedError("no-such-group", group=command.group, known=", ".join(state.groups))
 
 
-def _check_cluster(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
+def _check_cluster(state: EngineState, now_ns: int) -> None:
     if state.find_forced_node(now_ns) or not quorum.can_accept_commands(state, now_ns):
-        return _refuse(command, "maintenance-no-majority")
+        raise CommandRefusedError("maintenance-no-majority")
     for node in state.config.nodes:
         if state.is_being_fenced(node):
-            return _refuse(command, "fence-in-progress", node=node)
+            raise CommandRefusedError("fence-in-progress", node=node)
     for node in sorted(state.live_peers(now_ns)):  # an older release rejects heartbeats with an unknown override
         if state.peers[node].report.release != state.version:
-            return _refuse(command, "maintenance-mixed-versions", node=node)
-    return None
+            raise CommandRefusedError("maintenance-mixed-versions", node=node)
 
 
 def _select_groups(state: EngineState, command: Command) -> list[Group]:
@@ -195,7 +199,3 @@ def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:
     if current := state.maintenance_of(group.name):
         return current.owner
     return next(iter(state.active_nodes(group, now_ns)), "")
-
-
-def _refuse(command: Command, code: str, **args: str) -> CommandPlan:
-    return CommandPlan(command, refused=code, refused_args=tuple(args.items()), level=0)

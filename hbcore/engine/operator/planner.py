@@ -60,6 +60,7 @@ from hbcore.model.commands import (
     PREVIEW_ONLY,
     Command,
     CommandPlan,
+    CommandRefusedError,
     CommandVerb,
     MessageArgs,
     PlanStep,
@@ -111,14 +112,6 @@ SELF_CONTAINED_VERBS = (
 )
 
 
-class CommandRefusedError(Exception):
-    """The command is not valid in the current state. `code` and `message_args` identify the message to show."""
-
-    def __init__(self, code: str, **args: str) -> None:
-        super().__init__(code)
-        self.code, self.message_args = code, tuple(args.items())
-
-
 def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Return what `command` would do in the current state. A refusal is reported in the plan's `refused` field."""
     plan = plan_own_steps(state, command, now_ns)
@@ -132,9 +125,8 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
 
 def plan_own_steps(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Like `plan_command`, without the effects on other groups. It has every refusal, but must not be executed."""
-    if refusal := maintenance_plans.find_conflict(state, command, now_ns):
-        return refusal
     try:
+        maintenance_plans.require_no_conflict(state, command, now_ns)
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
         return _guard_homes(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
@@ -456,16 +448,15 @@ def forecast_dependent_restarts(state: EngineState, primary: Group, now_ns: int)
 
 
 def _explain_move(state: EngineState, group: Group, source: str, target: str) -> str:
-    """Return the message code for a move that a command causes without asking for it."""
+    """Return the message code for a move that a command causes without asking for it; "" if it is not known."""
     if group.definition.runs_with:
         return "plan-moves-with-other-group"
     if health.node_health(state, group, source) is CheckHealth.FAILING:
         return "plan-moves-to-healthy-node"
     if target == state.failback_node(group) and target in list_wanted_nodes(state, group, source):
         return "by-failback"
-    if state.constraint_index.has_rivals(group.name) or influence.is_avoided(state, group, source, source):
-        return "plan-moves-by-constraint"
-    return "plan-moves-to-preferred"
+    is_constrained = state.constraint_index.has_rivals(group.name) or influence.is_avoided(state, group, source, source)
+    return "plan-moves-by-constraint" if is_constrained else ""
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
@@ -1373,8 +1364,7 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     node = state.node_name
     if command.node not in ("", node):
         raise CommandRefusedError("force-other-node", node=command.node)
-    if refusal := forced_quorum.find_refusal(state, now_ns):
-        raise CommandRefusedError(refusal[0], **refusal[1])
+    forced_quorum.require_forcible(state, now_ns)
     absent, stale = state.absent_nodes(now_ns), forced_quorum.find_stale_confirmations(state, now_ns)
     unfenced = [
         name
@@ -1552,8 +1542,6 @@ def _plan_maintenance_undo(state: EngineState, command: Command, now_ns: int) ->
     if change is None:
         return CommandPlan(command)
     plan = (maintenance_plans.plan_on if change.before.value else maintenance_plans.plan_off)(state, command, now_ns)
-    if plan.refused:
-        raise CommandRefusedError(plan.refused, **dict(plan.refused_args))
     recorded = {change.subject for change in command.restore}
     nodes = {override.subject for override in plan.overrides if isinstance(override, NodeMaintenanceOverride)}
     for name in state.groups:  # a group that has arrived since would stay managed on a node in maintenance

@@ -186,9 +186,9 @@ def _may_go_first(state: EngineState, peer: PeerView, causes: list[tuple[Group, 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
     """Record the result of a fencing attempt.
 
-    A failed attempt is repeated after a pause as long as the node's silence so far, which doubles it each time. A device
-    that was briefly busy then costs seconds, and a broken one does not flood the log. A node that is heard may still be
-    serving other groups, so it gets the longest pause.
+    A failed attempt is repeated after a pause as long as the node's silence so far, which doubles it each time. A
+    device that was briefly busy then costs seconds, and a broken one does not flood the log. A node that is heard may
+    still be serving other groups, so it gets the longest pause.
     """
     peer = state.peers[event.node]
     attempt = peer.fence_attempt

@@ -13,6 +13,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
+from hbcore.model.commands import CommandRefusedError
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 from hbcore.model.heartbeat import OwnershipState
@@ -25,34 +26,33 @@ VOTE_WAIT_NS = 10 * SECOND  # how long a returning node may take to probe and vo
 # -- Beginning ---------------------------------------------------------------------------------------------------------
 
 
-def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] | None:
-    """Return the message code and arguments of the reason why quorum cannot be forced now, or None if it can."""
+def require_forcible(state: EngineState, now_ns: int) -> None:
+    """Raise CommandRefusedError unless quorum can be forced now."""
     if not state.uses_majority:
-        return "force-two-nodes", {}
+        raise CommandRefusedError("force-two-nodes")
     if forced_node := state.find_forced_node(now_ns):
-        return "force-already", {"node": forced_node}
+        raise CommandRefusedError("force-already", node=forced_node)
     if quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns)):
-        return "force-has-quorum", {}
+        raise CommandRefusedError("force-has-quorum")
     if state.is_witness:
-        return "force-witness", {"node": state.node_name}
+        raise CommandRefusedError("force-witness", node=state.node_name)
     if state.config_sync.has_node_list_mismatch(now_ns):
-        return "force-node-list-differs", {}
+        raise CommandRefusedError("force-node-list-differs")
     for name, peer in state.peers.items():
         if peer.state(now_ns) is PeerState.ONE_WAY:
-            return "force-node-running", {"node": name}
+            raise CommandRefusedError("force-node-running", node=name)
         if peer.is_unreadable(now_ns):
-            return "node-unreadable", {"node": name}
+            raise CommandRefusedError("node-unreadable", node=name)
         if peer.state(now_ns) is PeerState.NEVER_SEEN:
-            return "force-initdead", {"node": name}
+            raise CommandRefusedError("force-initdead", node=name)
     for group in state.groups.values():
         probe = group.address_probe
         answered = probe.round_end_ns and (probe.peer_host_answered or probe.peer_answered_ns == probe.round_end_ns)
         if answered and state.config.trusts_arp and _is_unserved(state, group, now_ns):
-            return "force-node-answers", {"group": group.name}
+            raise CommandRefusedError("force-node-answers", group=group.name)
         # A majority may be waiting for this node's watchdog. Renewing the lease would prevent the reset.
         if group.exclusive and not group.lifecycle.stopped and state.pulse.watchdog_usable:
-            return "force-watchdog", {"group": group.name}
-    return None
+            raise CommandRefusedError("force-watchdog", group=group.name)
 
 
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:

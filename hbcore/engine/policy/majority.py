@@ -401,10 +401,14 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
     election = group.election
     if blocker := _find_unstopped_blocker(state, group, now_ns):
         return blocker
-    # An operator may have called the group back, as with an undo. The other nodes then leave it to this one.
-    is_recalled = state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name
-    is_holding_off = now_ns < election.hold_off_until_ns and not is_recalled
-    if is_holding_off and not eligibility.is_only_healthy_node(state, group, now_ns):
+    # The operator may have taken back the standby or the move that made this node hand the group over. The other nodes
+    # would only return the group, so they wait for this one.
+    is_recalled = group.lifecycle.stop_reason[0] == Blocker.STANDBY_HERE or (
+        state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name
+    )
+    if now_ns < election.hold_off_until_ns and not (
+        is_recalled or eligibility.is_only_healthy_node(state, group, now_ns)
+    ):
         return Obstacle.LEFT_TO_PEER
     if _may_owner_reappear(state, group, now_ns):
         return Obstacle.OWNER_MAY_SERVE

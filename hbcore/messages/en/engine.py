@@ -658,7 +658,7 @@ MESSAGES: dict[str, str] = {
     "not-restarted-yet": "{group} has not been restarted on {node} yet",
     "restart-not-completed": "the restart of {group} on {node} could not begin or did not complete: see `hbctl status` "
     "and `hbctl events`",
-    "command-superseded": "the command for {subject} was superseded by a later command or a failover",
+    "command-superseded": "the command for {subject} is no longer in effect; `hbctl events` shows why",
     "fence-pending": "{node} is not confirmed off yet",
     "fence-device-failed": "{node} could not be fenced: {error}",
     "failover-fence-failed": "{node} could not be fenced: {error}. If you have verified that it is off, run `hbctl "

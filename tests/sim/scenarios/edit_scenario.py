@@ -20,10 +20,9 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, require_admission
-from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import CommandVerb
+from hbcore.model.commands import CommandRefusedError, CommandVerb
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups

@@ -14,6 +14,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator import failover
 from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.influence import find_primary, is_avoided
+from hbcore.engine.policy.maintenance import PARTLY_MOVED, find_exit_obstacle
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
 from hbcore.model.override import MaintenanceOverride
@@ -63,7 +64,7 @@ def await_service(world: SimWorld) -> None:
     """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
     L1 reports a violation only after about a minute. A repair or a command during that time could hide the defect.
-    The operator only completes the end of a maintenance, which by design waits while a group runs twice.
+    The operator only completes the end of a maintenance, which by design waits while a stray copy runs.
     """
     strict = world.checker.strict
     assert strict is not None
@@ -90,9 +91,11 @@ def repair(world: SimWorld) -> None:
 
 
 def _stop_surplus_copy(machine: SimMachine, group: str) -> None:
-    """Stop a copy that keeps the group's maintenance from ending, as the alarm demands."""
-    world = machine.world
-    if sum(world.has_resources(one, group) for one in world.machines) > 1:
+    """Stop a second copy, or a part of one away from its home, which keeps a maintenance from ending."""
+    assert machine.engine is not None
+    world, state = machine.world, machine.engine.state
+    obstacle = find_exit_obstacle(state, state.groups[group], machine.now) if group in state.groups else None
+    if sum(world.has_resources(one, group) for one in world.machines) > 1 or obstacle == (PARTLY_MOVED, [machine.name]):
         surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
         machine.kernel.services -= {key for key in surplus if key[0] == group}
 

@@ -17,8 +17,7 @@ from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
-from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.model.commands import CommandVerb, PlanStep
+from hbcore.model.commands import CommandRefusedError, CommandVerb, PlanStep
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
     SECOND,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import checkpoint
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups, forecast_change
-from hbcore.engine.operator.planner import CommandRefusedError
+from hbcore.model.commands import CommandRefusedError
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
 from hbcore.model.group_identity import derive_bindings
 from hbcore.model.undo import Setting, SettingKind, StateChange

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, require_admission
-from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.admission import NO_MAJORITY, NODE_UNREACHABLE, PENDING, find_refusal
 from hbcore.engine.state import EngineState
+from hbcore.model.commands import CommandRefusedError
 from hbcore.model.config import SECOND, ConfigVersion, GroupDef, Resource
 from hbcore.model.timing import PROFILES
 from tests.support.engine.majority import DB, PROXY, MajoritySim, boot, cold_start, database_config, nodes_running

@@ -12,7 +12,7 @@ from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.host.storage import node_state
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.commands import Command, CommandRefusedError, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
 from tests.support.daemon.incidents import check_incidents
@@ -207,7 +207,7 @@ def test_stopped_group_that_becomes_manual_again_has_no_home(nodes: int) -> None
 def test_edit_that_stops_a_group_cannot_also_make_its_failover_manual() -> None:
     sim = start_on_node2(2, 0)
     proposed = ProposedGroups((replace(build_config(2).groups[0], exclusive=True),), True, {WEB: WEB})
-    with pytest.raises(planner.CommandRefusedError, match="change-needs-home"):
+    with pytest.raises(CommandRefusedError, match="change-needs-home"):
         forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
 
 
@@ -377,7 +377,7 @@ def test_edit_cannot_colocate_groups_with_different_homes() -> None:
     sim = MajoritySim(build_config(2, groups=2))
     web, app = sim.world.config.groups
     proposed = ProposedGroups((web, replace(app, runs_with=(WEB,))), True, {WEB: WEB, APP: APP})
-    with pytest.raises(planner.CommandRefusedError, match="cannot-move"):
+    with pytest.raises(CommandRefusedError, match="cannot-move"):
         forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
 
 
