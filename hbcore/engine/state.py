@@ -461,12 +461,7 @@ class EngineState:
 
     def next_epoch(self, group: Group) -> int:
         """Return an epoch higher than this node's and than any that a peer has reported."""
-        peer_epochs = [peer_report.epoch for peer_report in self.peer_reports(group).values()]
-        return (
-            max(peer_epochs, default=0) + 1
-            if max(peer_epochs, default=0) >= group.ownership.epoch
-            else group.ownership.epoch + 1
-        )
+        return max([group.ownership.epoch, *(report.epoch for report in self.peer_reports(group).values())]) + 1
 
     def live_reports(self, group: Group, now_ns: int) -> list[GroupReport]:
         """Return the live peers' latest reports of the group."""

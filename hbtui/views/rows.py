@@ -113,9 +113,7 @@ def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") 
 
 def is_displaced(group: GroupStatus) -> bool:
     """True if the group is running on a node other than its preferred node. A leader's group has none."""
-    if any(reason.code == "why-follows-leader" for reason in group.reasons):
-        return False
-    return bool(group.node and group.prefer and group.node != group.prefer[0])
+    return bool(group.node and group.prefer and group.node != group.prefer[0]) and not group.follows_leader
 
 
 def shorten_names(lines: Iterable[Cell], status: ClusterStatus) -> list[Cell]:

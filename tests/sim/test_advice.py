@@ -13,7 +13,14 @@ from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_takeover_delay, with_watchdog
+from tests.support.sim.configs import (
+    DEVICE,
+    build_cluster,
+    with_constraint,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
+)
 from tests.support.sim.health_observer import status_of
 from tests.support.sim.invariants.majority import MajorityChecker
 
@@ -123,6 +130,32 @@ def test_retry_is_not_promised_on_a_lost_node() -> None:
     target.power_off()
     world.run(1)
     assert "why-start-failed-peer" not in {reason.code for reason in read_status(observer).groups[0].reasons}
+
+
+def test_node_that_boots_unplugged_advises_checking_its_own_cable() -> None:
+    world = start_cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    node = world.machines[1]
+    node.power_off()
+    world.network.interface_faults[node.index, DEVICE] = "down"
+    node.boot()
+    world.run(world.config.timing.initdead_ns / SECOND + 5)
+    assert list_incidents(read_status(node))[0].action.text.code == "remedy-alarm-carrier"
+
+
+def test_primary_stays_in_maintenance_while_its_dependent_cannot_be_probed() -> None:
+    world = start_cluster(with_constraint(build_cluster(2, groups=2), "runs_with", "starts_after"))
+    dependent = world.config.groups[-1]
+    owner = world.machines[world.active_nodes(dependent.name)[0]]
+    key = dependent.name, dependent.resources[-1].name
+    assert owner.run_command("maintenance-on") == ""
+    world.run(1)
+    owner.agents[key] = AgentBehavior(is_missing=True)
+    assert owner.run_command("maintenance-off") == ""
+    world.run(3)
+    assert [group.maintenance for group in read_status(owner).groups] == ["ending", "ending"]
+    owner.agents[key] = AgentBehavior()
+    world.run(8)
+    assert [(group.maintenance, group.state) for group in read_status(owner).groups] == [("off", "started")] * 2
 
 
 def is_joined(machine: SimMachine) -> bool:

@@ -194,8 +194,9 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
        between two nodes that both have it, because both reach a third one.
     2. A node that passes its connectivity check, if another node fails it.
     3. The only node that runs exclusive groups, because the other may lack their latest data.
-    4. If a group runs on two nodes, the node that started it first.
-    5. The node that runs the most groups.
+    4. The only node whose service is the leader for a group that follows one. It has the latest data.
+    5. If a group runs on two nodes, the node that started it first.
+    6. The node that runs the most groups.
     """
     splits = [item for item in contradictions if item.confirmed and item.kind in SPLIT_KINDS]
     nodes = {node for item in splits for node in item.nodes}
@@ -204,6 +205,7 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
         _choose_by_quorum(views, contradictions, is_split=bool(splits))
         or _choose_by_connectivity(involved)
         or _choose_by_exclusive_groups(involved, views)
+        or _choose_leader(involved)
         or _choose_first_owner(views, splits)
         or _choose_busiest(involved)
     )
@@ -244,6 +246,19 @@ def _choose_by_exclusive_groups(involved: Sequence[NodeView], views: Sequence[No
     if len(hosts) == 1:
         return hosts[0], format_message("split-keep-exclusive", node=hosts[0])
     return None
+
+
+def _choose_leader(involved: Sequence[NodeView]) -> tuple[str, str] | None:
+    leaders = {
+        view.node: group.display_name
+        for view in involved
+        for group in view.status.groups
+        if group.follows_leader and group.health.get(view.node) == "passing"
+    }
+    if len(leaders) != 1:
+        return None
+    ((node, group),) = leaders.items()
+    return node, format_message("split-keep-leader", node=node, group=group)
 
 
 def _choose_first_owner(views: Sequence[NodeView], splits: Sequence[Contradiction]) -> tuple[str, str] | None:

@@ -507,6 +507,11 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         """True if the period that an entry of `last_served` records has not ended."""
         return record.at is not None and self.state == "started" and self.node == record.node
 
+    @property
+    def follows_leader(self) -> bool:
+        """True if the group runs wherever its service has elected a leader, so that no preference applies."""
+        return any(reason.code == "why-follows-leader" for reason in self.reasons)
+
     def is_active_on(self, node: str) -> bool:
         """True if the group runs or may be running on the node. A group that is stopping is being released."""
         if node not in self.nodes:

@@ -92,7 +92,7 @@ def _check_stoppable(state: EngineState, groups: Sequence[GroupDef], now_ns: int
     """Refuse a move if only an operator could complete the stop of a group concerned."""
     for name in moves.list_concerned(state, groups):
         group = state.groups[name]
-        for node, run_state in moves.read_run_states(state, group, now_ns).items():
+        for node, run_state in state.live_run_states(group, now_ns).items():
             if run_state is GroupRunState.BLOCKED:
                 return Refusal("change-group-blocked", {"group": name, "node": node})
         for dependent in dependents.list_dependents(state, group):
@@ -110,7 +110,7 @@ def _check_restartable(state: EngineState, groups: Sequence[GroupDef], now_ns: i
             awaits_probes = not exclusive.keys().isdisjoint(concerned)
         else:
             awaits_probes = old.name in exclusive and causes_restart(old, exclusive[old.name])
-        run_states = moves.read_run_states(state, state.groups[old.name], now_ns)
+        run_states = state.live_run_states(state.groups[old.name], now_ns)
         unprobed = [node for node, run_state in run_states.items() if run_state is GroupRunState.UNKNOWN]
         if awaits_probes and unprobed and GroupRunState.STARTED in run_states.values():
             return Refusal(UNPROBED, {"group": old.name, "node": unprobed[0]})

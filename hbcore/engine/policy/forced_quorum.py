@@ -58,7 +58,7 @@ def require_forcible(state: EngineState, now_ns: int) -> None:
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
     """Return the lost nodes to probe on a group's network; none if this node has quorum or has voted on the group.
 
-    `find_refusal` uses the results: quorum cannot be forced while one of those nodes still answers. A vote on a frozen
+    Quorum cannot be forced while one of those nodes still answers (`require_forcible`). A vote on a frozen
     group does not count, because it outlasts a service that was stopped by hand.
     """
     if (group.election.vote and not group.frozen) or quorum.can_accept_commands(state, now_ns):

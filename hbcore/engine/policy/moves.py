@@ -49,15 +49,8 @@ def _is_stopped_everywhere(state: EngineState, group: Group, now_ns: int) -> boo
     given_up = state.blocked_nodes(group)
     return all(
         run_state in STOPPED_STATES or (run_state is GroupRunState.UNKNOWN and node in given_up)
-        for node, run_state in read_run_states(state, group, now_ns).items()
+        for node, run_state in state.live_run_states(group, now_ns).items()
     )
-
-
-def read_run_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
-    """Return the group's state on this node and on each live peer."""
-    live = state.live_peers(now_ns)
-    states = {node: report.state for node, report in state.peer_reports(group).items() if node in live}
-    return {state.node_name: group.lifecycle.run_state, **states}
 
 
 def _is_replicated(state: EngineState, now_ns: int) -> bool:

@@ -56,6 +56,7 @@ MESSAGES: dict[str, str] = {
     "split-keep-no-quorum": "No partition has quorum, so nothing can start. Exclusive groups may still be running. "
     "Repair the network.",
     "split-keep-ping": "Keep {node} running: it reaches its ping node or gateway, and its peer does not.",
+    "split-keep-leader": "Keep {node} running: its service is the leader for {group}. Repair the network.",
     "split-keep-exclusive": "Keep {node} running: the other side runs no exclusive group. Repair the network.",
     "split-keep-oldest": "Compare the data before you choose. {node} has been running {group} longer.",
     "split-keep-non-exclusive": "No data is at risk: {group} is non-exclusive. Repair the network.",

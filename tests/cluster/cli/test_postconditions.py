@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -15,6 +16,8 @@ from tests.support.cluster.queries import (
     group_status,
     has_address,
     last_event_id,
+    start_hbcored,
+    stop_hbcored,
     until,
     write_file,
 )
@@ -76,6 +79,24 @@ def test_move_must_start_the_group_and_repeated_commands_change_nothing(c: Clust
     for words in (("online", "node1"), ("group", "unpin", GROUP), ("group", "cleanup", GROUP), ("maintenance", "off")):
         assert not is_changed("node2", *words), words
     assert not any(code.startswith("asked-") for code in event_codes(c, "node2", after))
+
+
+def test_command_just_after_a_start_of_hbcored_waits_for_the_join(c: Cluster) -> None:
+    """Planned at once, it would promise to start the group on node2, although that runs on node1."""
+    assert c.hbctl("node2", "standby", "--yes").code == 0
+    stop_hbcored(c, "node2")
+    rules = "add table ip late; add chain ip late in { type filter hook input priority 0; }"
+    assert c.run("node2", "nft", f"{rules}; add rule ip late in udp dport 694 drop").code == 0
+    start_hbcored(c, "node2")
+    until(lambda: c.hbctl("node2", "status", "--json").code == 0, 60)
+    with ThreadPoolExecutor(1) as pool:
+        command = pool.submit(c.hbctl, "node2", "online", "--yes", "--json", "--timeout", "20")
+        wait([command], timeout=3)
+        assert c.run("node2", "nft", "delete table ip late").code == 0
+        result = command.result()
+    assert result.code == 0, result
+    assert [effect["kind"] for effect in json.loads(result.out)["plan"]["effects"]] == ["mode"]
+    assert runs_database(c, "node1") and not runs_database(c, "node2")
 
 
 @pytest.mark.slow

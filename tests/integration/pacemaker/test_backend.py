@@ -9,7 +9,9 @@ from xml.etree.ElementTree import XML
 
 import pytest
 
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 
 CRM_MON = """#!/bin/sh
@@ -53,3 +55,17 @@ def test_acls_count_as_enabled_if_any_property_set_enables_them(values: tuple[st
     cib = XML(f"<cib><configuration><crm_config>{sets}</crm_config></configuration></cib>")
     mon = XML("<r><nodes><node id='1' name='a'/></nodes></r>")
     assert PacemakerBackend(PacemakerSnapshot(mon, cib, {})).uses_acls() is expected
+
+
+@pytest.mark.parametrize("is_migrating", [False, True])
+def test_command_is_advised_only_if_the_planner_accepts_it(is_migrating: bool) -> None:
+    pair = f"<nvpair name='{MIGRATION_PROPERTY}' value='{MIGRATION_PASSIVE}'/>" if is_migrating else ""
+    settings = f"<crm_config><cluster_property_set id='options'>{pair}</cluster_property_set></crm_config>"
+    nodes = "<node id='1' name='a' online='true'/><node id='2' name='b' online='true' standby='true'/>"
+    mon = XML(
+        f"<r><summary><current_dc name='a' present='true' with_quorum='true'/></summary><nodes>{nodes}</nodes></r>"
+    )
+    cib = XML(f"<cib have-quorum='1'><configuration>{settings}</configuration></cib>")
+    status = PacemakerBackend(PacemakerSnapshot(mon, cib, {})).get_status()
+    assert (status.find_refusal("hbctl online b") is not None) == is_migrating
+    assert ("hbctl online b" in {incident.action.command for incident in list_incidents(status)}) != is_migrating

@@ -259,19 +259,35 @@ def _fetch(machine: SimMachine, group: Group, victim: SimMachine | None) -> None
         machine.run_command(CommandVerb.MOVE, machine.name, primary)
 
 
+def _damps_fencing(machine: SimMachine) -> bool:
+    """True for the failure timeout after the machine went down with a failure of a group that a peer cannot stop."""
+    history = machine.world.checker.history
+    uptime_ns = machine.now - history.nodes[machine].pulse_started_ns
+    return any(
+        group.lifecycle.failed_before_restart
+        and uptime_ns < group.lifecycle.failure_timeout_ns
+        and any(history.nodes[peer].has_failed_stop(name) for peer in machine.peers)
+        for name, group in (machine.engine.state.groups.items() if machine.engine is not None else ())
+    )
+
+
 def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
     """Run until the condition, which is called once a second, has held for `STABLE_S`. A timeout violates L1.
 
-    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
+    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6), and
+    while a node that was fenced for a failure must not fence its successor for the same one.
     """
-    fence_ns = longest_fence_attempt_ns(world.config)
+    resources = (resource for group in world.config.groups for resource in group.resources)
+    suspended_ns = longest_fence_attempt_ns(world.config) + max(
+        (one.policy.failure_timeout_ns for one in resources), default=0
+    )
     stable_s = 0
     waited_s = 0
-    for _ in range(limit_s + fence_ns // SECOND):
+    for _ in range(limit_s + suspended_ns // SECOND):
         stable_s = stable_s + 1 if condition() else 0
         if stable_s > STABLE_S or world.checker.violations:
             return
-        waited_s += not world.checker.history.has_unresolved_fence()
+        waited_s += not (world.checker.history.has_unresolved_fence() or any(map(_damps_fencing, world.machines)))
         if waited_s > limit_s:
             break
         world.run(1)

@@ -18,6 +18,7 @@ from hbcore.api.analysis.summary import count_links
 from hbcore.api.client.public import format_applying, list_incidents
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.agents import OperationOutput
+from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import CheckStatus, ClusterStatus, ConfigProgress, GroupStatus
 from hbcore.cli.render import Colorizer
@@ -29,7 +30,7 @@ from hbtui.data.store import StatusSource
 from hbtui.state.operation import is_effect_done
 from hbtui.views import detail, events, formatting, header, headline, overview
 from hbtui.views.glyphs import ASCII, UNICODE, GlyphName, Glyphs, get_node_style, select_glyphs
-from hbtui.views.rows import Cell, Row, ViewContext
+from hbtui.views.rows import Cell, Row, ViewContext, is_displaced
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
 from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, degraded_status, healthy_status, large_status
@@ -271,6 +272,17 @@ def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> 
     assert len(detail.render_detail(status, [], "group:gone", view)) == 1
     change = ClusterEvent(id=1, at=1.0, node=NODE1, code="config-applied", kind="config", text="applied by alice")
     assert not any(join(line).split()[:1] == ["by"] for line in detail.render_event(change, view))
+
+
+def test_fencing_without_a_known_author_is_not_called_automatic() -> None:
+    event = ClusterEvent(id=1, at=1.0, node=NODE1, code="fenced", kind="fence", text="node2 was fenced")
+    assert not any(join(line).split()[:1] == ["by"] for line in detail.render_event(event, ViewContext(UNICODE)))
+
+
+def test_group_that_follows_a_leader_is_not_shown_as_moved() -> None:
+    group = replace(healthy_status().groups[0], prefer=[NODE1, NODE2], node=NODE2)
+    assert is_displaced(group)
+    assert not is_displaced(replace(group, reasons=[Message(code="why-follows-leader", text="")]))
 
 
 def test_pacemaker_groups_and_clone_instances_have_the_events_of_their_resources() -> None:

@@ -22,7 +22,16 @@ from hbcore.api.schema.protocol import RpcError
 from hbcore.api.schema.status import Alarm, LinkStatus, NodeStatus
 from hbcore.history.event_log import EventLog
 from hbcore.messages import CATALOG, format_message, i18n
-from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
+from hbcore.messages.coded_text import (
+    MAX_DEPTH,
+    MAX_SIZE,
+    MessageRef,
+    coded,
+    cut_before_command,
+    join_reasons,
+    ref_of,
+    render,
+)
 from hbcore.model.effects import LogEvent
 from tests.support.api.memory_backend import sample_status
 
@@ -167,3 +176,13 @@ def test_logged_reason_may_be_a_finished_message() -> None:
     log.write(LogEvent("alert-failed", (("target", "mail"), ("reason", why))))
     (event,) = log.query(None, 1)
     assert event.text == format_message("alert-failed", target="mail", reason=why)
+
+
+def test_message_is_cut_before_the_clause_with_its_first_command() -> None:
+    reason = coded("why-stopped-by-operator", group="db")
+    facts = cut_before_command(reason)
+    assert facts and reason.startswith(facts) and "`" not in facts
+    ref = ref_of(facts)
+    assert ref is not None and render(ref) == facts
+    assert cut_before_command("Run `hbctl online a`. Then wait") == ""
+    assert cut_before_command("已停止；运行 `hbctl group start db`") == "已停止"

@@ -16,7 +16,8 @@ from hbcore.api.analysis.split_brain_advice import (
     list_recovery_options,
     recommend_survivor,
 )
-from hbcore.api.schema.status import Acknowledgment, ClusterStatus, ResourceStatus
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import Acknowledgment, CheckState, ClusterStatus, ResourceStatus
 from hbcore.messages import format_message
 
 LOST, TWO_WAY = "lost", "two-way"
@@ -293,6 +294,18 @@ def test_exclusive_group_comes_first_and_decides_the_survivor() -> None:
     found = client.hear(build_status("a", "b", 900, 990), build_status("b", "a", 973, 900))
     assert found == [("owners", "db"), ("owners", "web"), ("cut", "")]
     assert build_split_brain_alarms(client.all, client.found, client.views["a"])[0].code == "split-brain-exclusive"
+    assert recommend_survivor(client.all, client.found)[0] == "b"
+
+
+def test_node_with_the_leader_survives_although_it_has_started_the_group_later() -> None:
+    def build_status(node: str, peer: str, since: float, health: CheckState) -> ClusterStatus:
+        status = make_status(node, {peer: LOST}, {"web": node}, since=since, exclusive=False)
+        reasons = [Message(code="why-follows-leader", text="")]
+        group = msgspec.structs.replace(status.groups[0], reasons=reasons, health={node: health})
+        return msgspec.structs.replace(status, groups=[group])
+
+    client = FakeClient()
+    client.hear(build_status("a", "b", 900, "follower"), build_status("b", "a", 990, "passing"))
     assert recommend_survivor(client.all, client.found)[0] == "b"
 
 

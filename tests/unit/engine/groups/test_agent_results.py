@@ -806,13 +806,21 @@ def test_stray_mount_of_a_disk_in_use_stays_critical(config: ClusterConfig, is_f
     assert c.problems(c.second) == {"alarm-stray-copy": "critical"}
 
 
-@pytest.mark.parametrize("status", [OperationOutcome.RUNNING, OperationOutcome.FAILED])
-def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfig, status: OperationOutcome) -> None:
+def test_status_that_fails_after_a_stop_only_warns(config: ClusterConfig) -> None:
     c = boot_cluster(config)
-    c.first.agents[DB] = AgentBehavior(fixed_status=status, status_ns=100 * MS)
+    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.FAILED, status_ns=100 * MS)
     c.run(8, "group-move", "node2")
     assert c.operations.count("node1 stop db") == 1
     assert c.problems(c.first) == {"status-not-stopped": "warning"}
+
+
+def test_status_that_keeps_saying_running_after_a_stop_shows_a_stray_copy(config: ClusterConfig) -> None:
+    c = boot_cluster(config)
+    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.RUNNING, status_ns=100 * MS)
+    c.run(8, "group-move", "node2")
+    assert c.operations.count("node1 stop db") > 1
+    assert "node2 stop db" not in c.operations
+    assert "alarm-stray-copy" in c.problems(c.first)
 
 
 @pytest.mark.system

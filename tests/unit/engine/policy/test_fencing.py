@@ -429,3 +429,29 @@ def test_witness_is_not_reset_if_pulse_crashes_after_a_maintenance() -> None:
     sim.node(3).kill_pulse()
     sim.run(12)
     assert sim.checker.counts["restarted by the watchdog"] == 0
+
+
+@pytest.mark.parametrize(("silent_s", "pause_s"), [(1, 5), (12, 12), (600, 30)])
+def test_pause_after_a_failed_fence_grows_with_the_silence(silent_s: int, pause_s: int) -> None:
+    sim = MajoritySim(THREE)
+    sim.node(1).power_off()
+    sim.run(1)
+    engine = sim.node(2).engine
+    assert engine is not None
+    peer = engine.state.peers["node1"]
+    now = peer.heard_ns + silent_s * SECOND
+    fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), now)
+    assert peer.fence_attempt.retry_ns - now == pause_s * SECOND
+
+
+def test_failed_fence_is_forgotten_when_the_node_returns() -> None:
+    sim = MajoritySim(THREE)
+    sim.node(1).power_off()
+    sim.run(1)
+    engine = sim.node(2).engine
+    assert engine is not None
+    fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), sim.node(2).now)
+    sim.node(1).boot()
+    sim.run(1)
+    attempt = engine.state.peers["node1"].fence_attempt
+    assert (attempt.error, attempt.retry_ns) == ("", 0)

@@ -1,0 +1,32 @@
+"""Seeds that have violated an invariant. Each states the cause that it guards against.
+
+A change of a scenario can give a seed another course, so the rules that these runs have led to have tests of their own
+where a short one is possible.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.scenarios.registry import SCENARIOS, run_scenario
+from tests.support.sim.swarm import Swarm
+
+SEEDS = {
+    "a primary awaits the first pass of its check": ("lasting", 4000008),
+    "services that start at boot keep a maintenance from ending": ("lasting", 1550039),
+    "an adopted group waits for standbys that cannot be probed": ("lasting", 930349),
+    "a new daemon finds a failed stop without its agent": ("lasting", 1381),
+    "an agent returns when a failing stop ends": ("edits", 1150238),
+    "a service dies while its status hangs": ("edits", 690175),
+    "a standby is undone while its group stops": ("edits", 1973),
+    "a node boots without a carrier": ("two-node", 90007),
+    "a node that is shutting down does not accept a release": ("stepwise", 450380),
+    "an owner loses its ping node after its peer has left": ("degraded", 770),
+    "a stray copy is started again just after its stop": ("lifecycle", 240162),
+}
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("scenario", "seed"), SEEDS.values(), ids=list(SEEDS))
+def test_run_has_no_violation(scenario: str, seed: int) -> None:
+    assert run_scenario(SCENARIOS[scenario].run_seed, seed, Swarm(seed)).violations == []
