@@ -23,7 +23,7 @@ from hbcore.model import stored_format
 T = TypeVar("T")
 EventSelector = Callable[[float, str], bool]  # is given the time and the node of an event
 
-FORMAT = 2
+FORMAT = 3
 _FORMAT_PREFIX = re.compile(rb'\{"format":(\d{1,9}),')
 _PREFIX_BYTES = 32
 _ADDRESS_AGENTS = (":IPaddr2", ":IPaddr", ":IPv6addr")
@@ -43,7 +43,7 @@ def _add_addresses(record: Any) -> Any:
     return record
 
 
-MIGRATIONS: stored_format.Migrations = {1: _add_addresses}
+MIGRATIONS: stored_format.Migrations = {1: _add_addresses, 2: stored_format.keep}
 
 
 class _EventOrigin(msgspec.Struct, gc=False):
