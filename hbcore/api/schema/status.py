@@ -507,6 +507,11 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         """True if the period that an entry of `last_served` records has not ended."""
         return record.at is not None and self.state == "started" and self.node == record.node
 
+    @property
+    def follows_leader(self) -> bool:
+        """True if the group runs wherever its service has elected a leader, so that no preference applies."""
+        return any(reason.code == "why-follows-leader" for reason in self.reasons)
+
     def is_active_on(self, node: str) -> bool:
         """True if the group runs or may be running on the node. A group that is stopping is being released."""
         if node not in self.nodes:
@@ -663,6 +668,18 @@ class PartitionStatus(ApiStruct, frozen=True, kw_only=True):
     alarms: list[Alarm] = []
 
 
+class CommandRefusal(ApiStruct, frozen=True, kw_only=True):
+    """A command that the responding node would refuse now.
+
+    Attributes:
+        command: Its hbctl command line.
+        reason: The refusal, as "plan" would return it.
+    """
+
+    command: str
+    reason: Message
+
+
 class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     """A snapshot of the cluster, as seen by one node.
 
@@ -699,6 +716,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         reconciling: The groups whose committed definition a node that is up has yet to apply.
         accepted_risks: The acceptances in the responding node's configuration.
         other_partitions: In the merged view, the nodes that have answered although they are cut off.
+        refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
     """
 
     api: str
@@ -729,6 +747,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     reconciling: list[str] = []
     accepted_risks: list[RiskAcceptance] = []
     other_partitions: list[PartitionStatus] = []
+    refusals: list[CommandRefusal] = []
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -752,6 +771,10 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     def short_names(self) -> dict[str, str]:
         """The short name of each node, by its full name."""
         return build_short_names([node.name for node in self.nodes])
+
+    def find_refusal(self, command: str) -> Message | None:
+        """Return why the responding node would refuse an hbctl command line, if that is among `refusals`."""
+        return next((item.reason for item in self.refusals if item.command == command), None)
 
     def find_node(self, name: str | None) -> NodeStatus | None:
         """Return the node with this full name, or None."""

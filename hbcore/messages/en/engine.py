@@ -206,7 +206,7 @@ MESSAGES: dict[str, str] = {
     "failed-unknown-cause": "failed on {node}",
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
-    "why-leaving": "hbcored is shutting down",
+    "why-leaving": "hbcored is shutting down on {node}",
     "why-config-differs": "the nodes do not have the same configuration yet",
     "why-state-lost": "{node} has lost its stored state, so the group may have been stopped on purpose",
     "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node",
@@ -412,6 +412,8 @@ MESSAGES: dict[str, str] = {
     "links, or power that node off. If the network answers for it: `hbctl fence confirm NODE --ignore-arp`",
     "force-watchdog": "{group} is still active on this node, and the other nodes may be waiting for the watchdog to "
     "reset it. Try again once the group has stopped",
+    "command-not-joined": "{node} has just started, and has not heard its peers yet. Try again when it has joined "
+    "them, or after initdead",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
     "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off",
@@ -657,7 +659,7 @@ MESSAGES: dict[str, str] = {
     "not-restarted-yet": "{group} has not been restarted on {node} yet",
     "restart-not-completed": "the restart of {group} on {node} could not begin or did not complete: see `hbctl status` "
     "and `hbctl events`",
-    "command-superseded": "the command for {subject} was superseded by a later command or a failover",
+    "command-superseded": "the command for {subject} is no longer in effect; `hbctl events` shows why",
     "fence-pending": "{node} is not confirmed off yet",
     "fence-device-failed": "{node} could not be fenced: {error}",
     "failover-fence-failed": "{node} could not be fenced: {error}. If you have verified that it is off, run `hbctl "

@@ -20,10 +20,9 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, require_admission
-from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import CommandVerb
+from hbcore.model.commands import CommandRefusedError, CommandVerb
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups
@@ -449,7 +448,14 @@ class EditScenario:
         working = dict(machine.agents)
         self.checker.count("fault failing-stop")
         machine.agents = {key: replace(behavior, failing=frozenset({"stop"})) for key, behavior in working.items()}
-        self.world.schedule(duration_ns, lambda: machine.agents.update(working))
+
+        def restore() -> None:
+            lacked_agent = machine.lacks_agent(*machine.config.groups)
+            machine.agents.update(working)
+            if machine.daemon is not None and lacked_agent != machine.lacks_agent(*machine.config.groups):
+                machine.daemon.inspect_host()  # a real daemon does so periodically
+
+        self.world.schedule(duration_ns, restore)
 
     def repair(self) -> None:
         """End all faults. The agents stay as slow as they are."""

@@ -14,8 +14,10 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator import failover
 from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.influence import find_primary, is_avoided
+from hbcore.engine.policy.maintenance import PARTLY_MOVED, find_exit_obstacle
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
+from hbcore.model.override import MaintenanceOverride
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
@@ -62,11 +64,20 @@ def await_service(world: SimWorld) -> None:
     """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
     L1 reports a violation only after about a minute. A repair or a command during that time could hide the defect.
+    The operator only completes the end of a maintenance, which by design waits while a stray copy runs.
     """
     strict = world.checker.strict
     assert strict is not None
+
+    def has_verdict() -> bool:
+        for machine in world.machines:
+            for override in machine.engine.state.overrides.all() if machine.engine is not None else ():
+                if isinstance(override, MaintenanceOverride) and override.ending:
+                    _stop_surplus_copy(machine, override.subject)
+        return not strict.is_waiting
+
     run_until(world, lambda: is_all_served(world), CONTACT_S)
-    run_until(world, lambda: not strict.is_waiting, OUTAGE_LIMIT_S)
+    run_until(world, has_verdict, OUTAGE_LIMIT_S)
     run_until(world, lambda: not is_outage_unreported(world), FALSE_OK_LIMIT_S)
 
 
@@ -77,6 +88,16 @@ def repair(world: SimWorld) -> None:
         machine.failing_checks.clear()
         faults.repair_agents(machine)
     faults.repair_all(world)
+
+
+def _stop_surplus_copy(machine: SimMachine, group: str) -> None:
+    """Stop a second copy, or a part of one away from its home, which keeps a maintenance from ending."""
+    assert machine.engine is not None
+    world, state = machine.world, machine.engine.state
+    obstacle = find_exit_obstacle(state, state.groups[group], machine.now) if group in state.groups else None
+    if sum(world.has_resources(one, group) for one in world.machines) > 1 or obstacle == (PARTLY_MOVED, [machine.name]):
+        surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
+        machine.kernel.services -= {key for key in surplus if key[0] == group}
 
 
 def end_overrides(world: SimWorld) -> bool:
@@ -100,9 +121,8 @@ def end_overrides(world: SimWorld) -> bool:
                 is_done = False
                 if not maintenance.ending:
                     machine.run_command(CommandVerb.MAINTENANCE_OFF)
-                elif sum(world.has_resources(one, name) for one in world.machines) > 1:  # it prevents the end
-                    surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
-                    machine.kernel.services -= {key for key in surplus if key[0] == name}
+                else:
+                    _stop_surplus_copy(machine, name)
             if not state.is_enabled(name):
                 is_done = False
                 if not world.active_nodes(name) and not any(other.is_enabled(name) for other in states.values()):
@@ -239,19 +259,35 @@ def _fetch(machine: SimMachine, group: Group, victim: SimMachine | None) -> None
         machine.run_command(CommandVerb.MOVE, machine.name, primary)
 
 
+def _damps_fencing(machine: SimMachine) -> bool:
+    """True for the failure timeout after the machine went down with a failure of a group that a peer cannot stop."""
+    history = machine.world.checker.history
+    uptime_ns = machine.now - history.nodes[machine].pulse_started_ns
+    return any(
+        group.lifecycle.failed_before_restart
+        and uptime_ns < group.lifecycle.failure_timeout_ns
+        and any(history.nodes[peer].has_failed_stop(name) for peer in machine.peers)
+        for name, group in (machine.engine.state.groups.items() if machine.engine is not None else ())
+    )
+
+
 def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
     """Run until the condition, which is called once a second, has held for `STABLE_S`. A timeout violates L1.
 
-    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
+    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6), and
+    while a node that was fenced for a failure must not fence its successor for the same one.
     """
-    fence_ns = longest_fence_attempt_ns(world.config)
+    resources = (resource for group in world.config.groups for resource in group.resources)
+    suspended_ns = longest_fence_attempt_ns(world.config) + max(
+        (one.policy.failure_timeout_ns for one in resources), default=0
+    )
     stable_s = 0
     waited_s = 0
-    for _ in range(limit_s + fence_ns // SECOND):
+    for _ in range(limit_s + suspended_ns // SECOND):
         stable_s = stable_s + 1 if condition() else 0
         if stable_s > STABLE_S or world.checker.violations:
             return
-        waited_s += not world.checker.history.has_unresolved_fence()
+        waited_s += not (world.checker.history.has_unresolved_fence() or any(map(_damps_fencing, world.machines)))
         if waited_s > limit_s:
             break
         world.run(1)
