@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -57,7 +57,7 @@ def _check_services(before: Mapping[str, GroupDef], after: Mapping[str, GroupDef
     new_services = {service.key: service for service in _iter_services(after)}
     added = [service for key, service in new_services.items() if key not in old_services]
     for key, old in old_services.items():
-        new = new_services.get(key) or _find_successor(old, added)
+        new = new_services.get(key) or _find_successor(old, added, after.values())
         if new is None or new.resource in new.group.disabled or new.resource.policy.per_node:
             continue
         available = new.own_storage | new.inherited_storage
@@ -73,13 +73,25 @@ def _check_services(before: Mapping[str, GroupDef], after: Mapping[str, GroupDef
     return None
 
 
-def _find_successor(old: _Service, added: Sequence[_Service]) -> _Service | None:
+def _find_successor(old: _Service, added: Sequence[_Service], groups: Iterable[GroupDef]) -> _Service | None:
     """Return the same service in another group, or else with other parameters."""
     moved = [service for service in added if service.resource.service_id == old.resource.service_id]
     edited = [service for service in added if service.resource.base_kind == old.resource.base_kind]
+    if not any(_may_continue(old.group, group) for group in groups):
+        edited = []  # the group is deleted together with its data, so another instance is unrelated
     in_place = [service for service in edited if service.group.name == old.group.name]
     # Of several instances, take the one that keeps most storage, so that editing them together is not refused.
     return max(moved or in_place or edited, key=lambda service: len(service.own_storage), default=None)
+
+
+def _may_continue(old: GroupDef, new: GroupDef) -> bool:
+    """True if `new` has the ID or the name of `old`, or any of its addresses or storage."""
+
+    def list_marks(group: GroupDef) -> set[str]:
+        names = {group.name, group.id or group.name, group.display_name}
+        return names | {address.ip for address in group.addresses} | _name_storage((*group.resources, *group.disabled))
+
+    return not list_marks(old).isdisjoint(list_marks(new))
 
 
 def _iter_services(groups: Mapping[str, GroupDef]) -> Iterator[_Service]:
