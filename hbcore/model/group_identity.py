@@ -25,8 +25,9 @@ NEEDS_ID = "change-needs-id"
 STARTS_STOPPED = "change-starts-stopped"
 LEAVES_HOME = "change-leaves-home"
 OTHER_HOME = "change-other-home"
+HOME_UNKNOWN = "change-home-unknown"
 REPLACED = "change-group-replaced"
-CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, REPLACED)
+CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, HOME_UNKNOWN, REPLACED)
 
 
 class EditConflict(NamedTuple):
@@ -99,11 +100,12 @@ class _GroupState(NamedTuple):
 
 
 def find_edit_conflict(
-    old: Sequence[GroupDef], new: Sequence[GroupDef], overrides: Sequence[Override]
+    old: Sequence[GroupDef], new: Sequence[GroupDef], overrides: Sequence[Override], *, is_alone: bool = False
 ) -> EditConflict | None:
     """Return why replacing the `old` groups with the `new` ones could start what is stopped, or move what has a home.
 
-    `overrides` are as they are stored, which is by ID. The result is None if the edit can do neither.
+    `overrides` are as they are stored, which is by ID. The result is None if the edit can do neither. `is_alone` says
+    that no peer takes part. This node may then have missed a move, so equal homes prove nothing.
     """
     before = {state.identity: state for state in _read_states(old, overrides)}
     after = {state.identity: state for state in _read_states(new, overrides)}
@@ -124,7 +126,7 @@ def find_edit_conflict(
                 taken -= origin.definition.movable_services
             code = "" if is_kept else _check_replacement(previous, group, is_added=origin is None)
             if not code and taken:
-                code = _check_transfer(previous, group, is_added=origin is None)
+                code = _check_transfer(previous, group, is_added=origin is None, is_alone=is_alone)
             if code:
                 names = {"group": group.definition.display_name, "other": previous.definition.display_name}
                 needed = {"resource": group.definition.name, "id": previous.identity} if code == NEEDS_ID else {}
@@ -165,11 +167,15 @@ def would_inherit_node(old: GroupDef, new: GroupDef) -> bool:
     return new.has_manual_failover and not new.movable_services <= old.movable_services
 
 
-def _check_transfer(donor: _GroupState, group: _GroupState, *, is_added: bool) -> str:
+def _check_transfer(donor: _GroupState, group: _GroupState, *, is_added: bool, is_alone: bool) -> str:
     """Return the code of the reason why `group` may not take a service from `donor`, or ""."""
     if donor.is_stopped and not group.is_stopped:
         return STARTS_STOPPED
     if not group.definition.has_manual_failover:
         return LEAVES_HOME if donor.has_home else ""
     has_data = donor.definition.exclusive or donor.definition.has_manual_failover
-    return OTHER_HOME if has_data and not is_added and group.home != donor.home else ""  # an added one has no home
+    if not has_data or is_added:  # an added group has no home, and waits for a command
+        return ""
+    if is_alone:
+        return HOME_UNKNOWN
+    return OTHER_HOME if group.home != donor.home else ""

@@ -629,7 +629,9 @@ def prepare(
         error = commit_checks.check_groups(store, before, after, is_forced=policy is EditPolicy.FORCE)
         if error is not None:
             raise ControlError.from_message(error)
-        if conflict := find_edit_conflict(parse_draft(before).groups, parse_draft(after).groups, list_overrides(store)):
+        is_alone = rollout is None and snapshot.accepted_ha_cf is not None  # a new cluster has no homes to miss
+        old, new = parse_draft(before).groups, parse_draft(after).groups
+        if conflict := find_edit_conflict(old, new, list_overrides(store), is_alone=is_alone):
             raise ControlError(conflict.code, **conflict.args)
     if rollout is not None and policy is not EditPolicy.FORCE:
         _require_common_base(draft, rollout, head)

@@ -129,6 +129,9 @@ MESSAGES: dict[str, str] = {
     "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
     "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "
     "there by hand, and run `hbctl group cleanup {group}`.",
+    "change-home-unknown": "{group} has manual failover, and would take a service from {other}. A node that is alone "
+    "cannot tell whether their homes are current, so the service could start on stale data. Make this change on the "
+    "running cluster, without --local.",
     "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Resolve the cause first. "
     "Then repeat the command, or run `hbctl config apply` to continue with the files as they are. Cause: {reason}",
     "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "

@@ -1,0 +1,64 @@
+"""Test the edits that are refused on a server, whether a command or a reload would commit them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hbcore.admin.change import changeset
+from hbcore.admin.new_config import create_files
+from hbcore.api.errors import ControlError
+from hbcore.host.storage.config_versions import VersionStore
+from tests.support.config.invalid_configs import SCRIPT
+
+TEXTS = {
+    "ha.cf": "node n1 n2\nbcast lo\nauto_failback off\n",
+    "haresources": "n1 10.0.0.1/24/lo db\nn1 10.0.0.2/24/lo app\n",
+    "hbcore.yaml": "schema: 1\n",
+    "authkeys": "auth 1\n1 sha1 9d2c6f0b7a4e41c8b35f8e17d60a92c4\n",
+}
+
+
+@pytest.fixture
+def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> VersionStore:
+    """The store of the stopped server n1, which has met no peer yet."""
+    for name in ("CONFIG", "STATE", "RUNTIME"):
+        monkeypatch.setenv(f"HBCORE_{name}", str(tmp_path / name))
+    monkeypatch.setenv("HBCORE_NODE", "n1")
+    store = VersionStore(tmp_path / "CONFIG")
+    with create_files(store.config_dir, TEXTS):
+        pass
+    (store.config_dir / "resource.d").mkdir(exist_ok=True)
+    for name in ("db", "app", "Filesystem"):
+        (store.config_dir / "resource.d" / name).write_text(SCRIPT)
+        (store.config_dir / "resource.d" / name).chmod(0o755)
+    store.initialize(store.read_committed(), 1.0)
+    return store
+
+
+def commit(store: VersionStore, name: str, text: str) -> None:
+    files = store.read_files()
+    store.commit([store.read_committed().derive({**files, name: text.encode()}, 2.0)], files)
+
+
+def judge_command(store: VersionStore, haresources: str, yaml: str = TEXTS["hbcore.yaml"]) -> str:
+    """Return the code with which a local change to these files is refused, or ""."""
+    files = store.read_files()
+    after = {**files, "haresources": haresources.encode(), "hbcore.yaml": yaml.encode()}
+    try:
+        draft = changeset.prepare(store.config_dir, store, files, after, local_only=True)
+    except ControlError as error:
+        return error.code
+    assert not draft.has_errors, draft.validations
+    return ""
+
+
+def test_member_that_is_alone_merges_no_groups_with_manual_failover(store: VersionStore) -> None:
+    yaml = "schema: 1\ngroups:\n  10.0.0.2: {failover: manual}\n"
+    commit(store, "hbcore.yaml", yaml + "  10.0.0.1: {failover: manual}\n")
+    merged = "n1 10.0.0.2/24/lo db app\n"
+    assert judge_command(store, merged, yaml) == ""
+    store.accept_ha_cf(store.read_ha_cf(), store.read_committed())
+    assert judge_command(store, merged, yaml) == "change-home-unknown"
+    assert judge_command(store, "n1 10.0.0.2/24/lo app\n", yaml) == ""
