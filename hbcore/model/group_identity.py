@@ -27,7 +27,8 @@ LEAVES_HOME = "change-leaves-home"
 OTHER_HOME = "change-other-home"
 HOME_UNKNOWN = "change-home-unknown"
 REPLACED = "change-group-replaced"
-CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, HOME_UNKNOWN, REPLACED)
+PRIMARY_FROZEN = "change-primary-in-maintenance"
+CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, HOME_UNKNOWN, REPLACED, PRIMARY_FROZEN)
 
 
 class EditConflict(NamedTuple):
@@ -104,8 +105,10 @@ def find_edit_conflict(
 ) -> EditConflict | None:
     """Return why replacing the `old` groups with the `new` ones could start what is stopped, or move what has a home.
 
-    `overrides` are as they are stored, which is by ID. The result is None if the edit can do neither. `is_alone` says
-    that no peer takes part. This node may then have missed a move, so equal homes prove nothing.
+    Nor may the edit add a dependent to a group in maintenance. The result is None if it does none of this.
+
+    `overrides` are as they are stored, which is by ID. `is_alone` says that no peer takes part. This node may then have
+    missed a move, so equal homes prove nothing.
     """
     before = {state.identity: state for state in _read_states(old, overrides)}
     after = {state.identity: state for state in _read_states(new, overrides)}
@@ -131,6 +134,21 @@ def find_edit_conflict(
                 names = {"group": group.definition.display_name, "other": previous.definition.display_name}
                 needed = {"resource": group.definition.name, "id": previous.identity} if code == NEEDS_ID else {}
                 return EditConflict(code, names | needed)
+    return _check_new_dependents(old, list(after.values()))
+
+
+def _check_new_dependents(old: Sequence[GroupDef], new: Sequence[_GroupState]) -> EditConflict | None:
+    """Refuse to make a group that is not in maintenance the ordered dependent of one that is.
+
+    A maintenance covers only the dependents that exist when it begins. A later one would start, and keep writing below
+    the mount point after the administrator has unmounted the primary's disk.
+    """
+    known = {(group.name, group.ordered_primary) for group in old}
+    frozen = {state.definition.name: state.definition for state in new if state.is_frozen}
+    for group in (state.definition for state in new if not state.is_frozen):
+        primary = frozen.get(group.ordered_primary)
+        if primary is not None and (group.name, primary.name) not in known:
+            return EditConflict(PRIMARY_FROZEN, {"group": group.display_name, "other": primary.display_name})
     return None
 
 

@@ -132,6 +132,8 @@ MESSAGES: dict[str, str] = {
     "change-home-unknown": "{group} has manual failover, and would take a service from {other}. A node that is alone "
     "cannot tell whether their homes are current, so the service could start on stale data. Make this change on the "
     "running cluster, without --local.",
+    "change-primary-in-maintenance": "{other} is in maintenance, which would not cover its new dependent {group}. Run "
+    "`hbctl maintenance off` first.",
     "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Resolve the cause first. "
     "Then repeat the command, or run `hbctl config apply` to continue with the files as they are. Cause: {reason}",
     "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "

@@ -180,3 +180,17 @@ def test_change_whose_start_fails_can_be_undone_at_any_time(fault: str) -> None:
         sim.world.run(0.5)
         for machine in sim.world.machines:
             forecast_change(read_state(machine), ProposedGroups(PAIR.groups, False), machine.now)
+
+
+def test_group_in_maintenance_gets_no_new_ordered_dependent() -> None:
+    sim = MajoritySim(PAIR)
+    sim.run(4)
+    primary = PAIR.groups[0].name
+    colocated = replace(NEW_GROUP, runs_with=(primary,))
+    groups = (*PAIR.groups, replace(colocated, starts_after=(primary,)))
+    assert judge(sim.node(1), groups) == ""
+    assert sim.node(1).run_command("maintenance-on", group=primary) == ""
+    sim.run(1)
+    assert judge(sim.node(1), groups) == "change-primary-in-maintenance"
+    assert judge(sim.node(2), groups, local_only=True) == "change-primary-in-maintenance"
+    assert judge(sim.node(1), (*PAIR.groups, colocated)) == ""
