@@ -13,7 +13,9 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import NodeChange
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
-from hbcore.model.config import Problem
+from hbcore.model.config import ClusterConfig, Problem
+from hbcore.model.group_change import list_concerned_groups
+from hbcore.model.heartbeat import max_groups
 
 
 def check_members(
@@ -50,7 +52,19 @@ def check_groups(
     """
     if not is_forced and (error := checked_addresses.find_error(store, before, after)):
         return error
-    return dependent_storage.find_error(parse_draft(before), parse_draft(after))
+    old, new = parse_draft(before), parse_draft(after)
+    return dependent_storage.find_error(old, new) or _check_room(old, new)
+
+
+def _check_room(old: ClusterConfig, new: ClusterConfig) -> Message | None:
+    """Return an error if heartbeats could not report a removed group, so that no later change would await its stop."""
+    limit = max_groups(len(new.nodes))
+    removed = old.display_names.keys() - new.display_names.keys()
+    # The groups that an intermediate version omits have stopped before they are removed.
+    stopping = removed.difference(list_concerned_groups(old.groups, new.groups))
+    if stopping and len(new.groups) + len(removed) > limit:
+        return make_message("change-no-room", group=old.display_names[min(stopping)], limit=limit)
+    return None
 
 
 def check_manual_edit(store: VersionStore, committed: FileContents, files: FileContents) -> Message | None:

@@ -10,6 +10,7 @@ from hbcore.admin.change import changeset
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import VersionStore
+from hbcore.model.heartbeat import max_groups
 from tests.support.config.invalid_configs import SCRIPT
 
 TEXTS = {
@@ -62,3 +63,10 @@ def test_member_that_is_alone_merges_no_groups_with_manual_failover(store: Versi
     store.accept_ha_cf(store.read_ha_cf(), store.read_committed())
     assert judge_command(store, merged, yaml) == "change-home-unknown"
     assert judge_command(store, "n1 10.0.0.2/24/lo app\n", yaml) == ""
+
+
+def test_removed_group_must_fit_in_heartbeats_beside_the_new_ones(store: VersionStore) -> None:
+    first, *others, last = (f"n1 10.0.{n // 200}.{n % 200 + 1}/16/lo\n" for n in range(max_groups(2) + 1))
+    commit(store, "haresources", "".join([first, *others]))
+    assert judge_command(store, "".join([*others, last])) == "change-no-room"
+    assert judge_command(store, "".join(others)) == ""
