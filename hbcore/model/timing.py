@@ -97,6 +97,11 @@ def extend_to_deadtime(lease: LeaseTiming, deadtime_ns: int) -> LeaseTiming:
     )
 
 
+def lengthens_leases(old: Timing, new: Timing) -> bool:
+    """True if a node can switch to `new` only once its peers have confirmed that timing."""
+    return new.deadtime_ns > old.deadtime_ns or new.grace_ns > old.grace_ns
+
+
 def can_coexist(first: Timing, second: Timing) -> bool:
     """True if two nodes with these timings keep their leases as reliably as nodes with equal timing do.
 

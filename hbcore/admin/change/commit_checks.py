@@ -14,8 +14,10 @@ from hbcore.api.schema.replication import NodeChange
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
 from hbcore.model.config import ClusterConfig, Problem
+from hbcore.model.config_sync import is_compatible
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.heartbeat import max_groups
+from hbcore.model.timing import lengthens_leases
 
 
 def check_members(
@@ -74,4 +76,9 @@ def check_manual_edit(store: VersionStore, committed: FileContents, files: FileC
     for finding in validate_files(store.config_dir, files).findings:
         if finding.severity == "error":
             return make_message("problem-at", location=finding.location, text=finding.coded)
-    return check_groups(store, {**files, **select_shared(committed)}, files)
+    before = {**files, **select_shared(committed)}
+    old, new = parse_draft(before), parse_draft(files)
+    # A node that loses its peer may be unable to load the timing, and could then take nothing over.
+    if lengthens_leases(old.timing, new.timing) and not is_compatible(old, new):
+        return make_message("change-timing-with-resources")
+    return check_groups(store, before, files)

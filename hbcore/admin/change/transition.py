@@ -16,7 +16,7 @@ from hbcore.api.schema.replication import ValidateConfigResult
 from hbcore.api.schema.status import ClusterStatus, ConfiguredLink, LinkStatus, LocalSettings
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.model.config import Timing
-from hbcore.model.timing import can_coexist
+from hbcore.model.timing import can_coexist, lengthens_leases
 
 WORKING_STATES = ("up", "late")
 
@@ -88,7 +88,7 @@ class Transition(Struct, frozen=True):
     def lengthens_leases(self) -> bool:
         """True if a node can load the change only once its peers have confirmed the new timing."""
         timings = ((Timing(**node.old.timers), Timing(**node.new.timers)) for node in self.nodes.values())
-        return any(new.deadtime_ns > old.deadtime_ns or new.grace_ns > old.grace_ns for old, new in timings)
+        return any(itertools.starmap(lengthens_leases, timings))
 
     def find_intermediate_timing(self) -> Timing | None:
         """Return the timing that all nodes must load first, or None if they can load the new one directly.

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, commit_checks
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import VersionStore
@@ -55,6 +55,15 @@ def judge_command(store: VersionStore, haresources: str, yaml: str = TEXTS["hbco
     return ""
 
 
+def judge_edit(store: VersionStore, haresources: str, yaml: str = TEXTS["hbcore.yaml"]) -> str:
+    """Return the code of the reason why these files, edited by hand, do not commit after a reload, or ""."""
+    (store.config_dir / "haresources").write_text(haresources)
+    (store.config_dir / "hbcore.yaml").write_text(yaml)
+    error = commit_checks.check_manual_edit(store, store.read_committed().files, store.read_files())
+    assert error is None or error.code != "problem-at", error
+    return "" if error is None else error.code
+
+
 def test_member_that_is_alone_merges_no_groups_with_manual_failover(store: VersionStore) -> None:
     yaml = "schema: 1\ngroups:\n  10.0.0.2: {failover: manual}\n"
     commit(store, "hbcore.yaml", yaml + "  10.0.0.1: {failover: manual}\n")
@@ -70,3 +79,9 @@ def test_removed_group_must_fit_in_heartbeats_beside_the_new_ones(store: Version
     commit(store, "haresources", "".join([first, *others]))
     assert judge_command(store, "".join([*others, last])) == "change-no-room"
     assert judge_command(store, "".join(others)) == ""
+
+
+def test_edited_files_do_not_combine_a_longer_deadtime_with_other_resources(store: VersionStore) -> None:
+    slower, changed = "schema: 1\nprofile: wan\n", TEXTS["haresources"].replace(" app", " app::new")
+    assert judge_edit(store, changed) == judge_edit(store, TEXTS["haresources"], slower) == ""
+    assert judge_edit(store, changed, slower) == "change-timing-with-resources"
