@@ -8,14 +8,17 @@ from __future__ import annotations
 from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.check import members
+from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import NodeChange
 from hbcore.config.load import parse_draft
+from hbcore.config.mounts import find_mount_point, is_writable_local_mount, to_device_path
+from hbcore.host.storage.block_devices import find_block_device, find_mount_directory
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
 from hbcore.model.config import ClusterConfig, Problem
 from hbcore.model.config_sync import is_compatible
-from hbcore.model.group_change import list_concerned_groups
+from hbcore.model.group_change import list_concerned_groups, subtract
 from hbcore.model.heartbeat import max_groups
 from hbcore.model.timing import lengthens_leases
 
@@ -81,4 +84,24 @@ def check_manual_edit(store: VersionStore, committed: FileContents, files: FileC
     # A node that loses its peer may be unable to load the timing, and could then take nothing over.
     if lengthens_leases(old.timing, new.timing) and not is_compatible(old, new):
         return make_message("change-timing-with-resources")
-    return check_groups(store, before, files)
+    return check_groups(store, before, files) or _check_added_disks(old, new)
+
+
+def _check_added_disks(old: ClusterConfig, new: ClusterConfig) -> Message | None:
+    """Return an error if this server has mounted an added disk on a directory that no resource would unmount.
+
+    The cluster would mount it a second time, perhaps on another node. Edited files commit only if every node accepts
+    them, so each needs to check only its own mounts. A command finds them while it adopts the services.
+    """
+    if get_local_node_name() not in new.resource_nodes:
+        return None
+    known = [resource for group in old.groups for resource in group.resources]
+    managed = {find_mount_point(resource) for group in (*old.groups, *new.groups) for resource in group.resources}
+    for resource in subtract([item for group in new.groups if group.claims_disks for item in group.resources], known):
+        if resource.filesystem is None or resource.policy.per_node or not is_writable_local_mount(resource):
+            continue
+        device, _, _ = resource.filesystem
+        disk = find_block_device(to_device_path(device))
+        if disk and (directory := find_mount_directory(disk, "self")) and directory not in managed:
+            return make_message("adopt-other-directory", device=device, other=directory)
+    return None

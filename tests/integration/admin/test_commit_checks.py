@@ -9,6 +9,7 @@ import pytest
 from hbcore.admin.change import changeset, commit_checks
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
+from hbcore.host.storage.block_devices import BlockDevice
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.heartbeat import max_groups
 from tests.support.config.invalid_configs import SCRIPT
@@ -85,3 +86,14 @@ def test_edited_files_do_not_combine_a_longer_deadtime_with_other_resources(stor
     slower, changed = "schema: 1\nprofile: wan\n", TEXTS["haresources"].replace(" app", " app::new")
     assert judge_edit(store, changed) == judge_edit(store, TEXTS["haresources"], slower) == ""
     assert judge_edit(store, changed, slower) == "change-timing-with-resources"
+
+
+@pytest.mark.parametrize(("directory", "code"), [("", ""), ("/srv", ""), ("/mnt", "adopt-other-directory")])
+def test_edited_files_add_no_disk_that_is_mounted_elsewhere(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch, directory: str, code: str
+) -> None:
+    disk = BlockDevice("/dev/sdz1", 1, 1)  # an unprivileged test can neither create nor mount a disk
+    monkeypatch.setattr(commit_checks, "find_block_device", {"/dev/sdz1": disk}.get)
+    monkeypatch.setattr(commit_checks, "find_mount_directory", lambda device, pid: directory)
+    added = "n1 10.0.0.3/24/lo Filesystem::/dev/sdz1::/srv::ext4\n"
+    assert judge_edit(store, TEXTS["haresources"] + added) == code
