@@ -190,8 +190,8 @@ def _accept_edited_ha_cf(store: VersionStore, version: StoredVersion) -> None:
         store.accept_ha_cf(loaded, version)
 
 
-def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining: bool) -> None:
-    """Tell the daemon which edited files were loaded as a proposal, and which groups must wait for their commit."""
+def _find_edits(options: argparse.Namespace, config: ClusterConfig, *, joining: bool) -> loaded_files.LoadedFiles:
+    """Return which edited files are being loaded as a proposal, and which groups must wait for their commit."""
     try:
         files = VersionStore(options.config).read_files()
     except OSError:
@@ -202,7 +202,7 @@ def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining
         if not joining:
             held = [name for name in loaded_files.read(options.runtime).held_groups if name in held]
         loaded = loaded_files.LoadedFiles(compute_shared_digest(files), tuple(held))
-    loaded_files.write(options.runtime, loaded)
+    return loaded
 
 
 def _run_successor(options: argparse.Namespace) -> int:
@@ -217,7 +217,7 @@ def _run_successor(options: argparse.Namespace) -> int:
     settings = _load_settings(options, joining=False)
     if settings is None:
         return 1
-    _record_edits(options, settings.config, joining=False)
+    edits = _find_edits(options, settings.config, joining=False)
     supervisor = DaemonSupervisor(build_daemon_args(settings))
     supervisor.start(clock.now_ns(), preload=True)
     predecessor = (
@@ -228,6 +228,9 @@ def _run_successor(options: argparse.Namespace) -> int:
     if predecessor is None:
         supervisor.kill()
         return 1
+    # The record is the operator's consent to commit the edits, so a reload that fails must not leave one behind.
+    with contextlib.suppress(OSError):  # the old pulse is gone, and the edits can wait for another reload
+        loaded_files.write(options.runtime, edits)
     return PulseLoop(settings, _make_key_loader(settings), predecessor, supervisor).run()
 
 
@@ -254,7 +257,7 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
         raise AlreadyRunningError(holder)
     settings = replace(settings, incarnation=_advance_incarnation(options.state))
     _check_no_other_manager(settings.config)
-    _record_edits(options, settings.config, joining=True)
+    loaded_files.write(options.runtime, _find_edits(options, settings.config, joining=True))
     return settings
 
 

@@ -100,7 +100,6 @@ class ConfigFollower:
             step: Passes events to the engine.
             log: Writes to the event log.
         """
-        # A later record belongs to a successor. Committing its files before the handover would make it start over.
         loaded = loaded_files.read(runtime_dir)
         self._loaded_digest = loaded.digest
         self.held_groups = loaded.held_groups

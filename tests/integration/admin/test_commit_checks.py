@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -9,9 +13,13 @@ import pytest
 from hbcore.admin.change import changeset, commit_checks
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
+from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
+from hbcore.host.storage import loaded_files
 from hbcore.host.storage.block_devices import BlockDevice
 from hbcore.host.storage.config_versions import VersionStore
+from hbcore.ipc import protocol
 from hbcore.model.heartbeat import max_groups
+from hbcore.paths import get_runtime_dir
 from tests.support.config.invalid_configs import SCRIPT
 
 TEXTS = {
@@ -97,3 +105,18 @@ def test_edited_files_add_no_disk_that_is_mounted_elsewhere(
     monkeypatch.setattr(commit_checks, "find_mount_directory", lambda device, pid: directory)
     added = "n1 10.0.0.3/24/lo Filesystem::/dev/sdz1::/srv::ext4\n"
     assert judge_edit(store, TEXTS["haresources"] + added) == code
+
+
+@pytest.mark.system
+def test_reload_that_fails_does_not_propose_the_edited_files(store: VersionStore) -> None:
+    assert judge_edit(store, TEXTS["haresources"] + "n2 10.0.0.3/24/lo\n") == ""
+    get_runtime_dir().mkdir()
+    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+    environment = {**os.environ, SUCCESSOR_FD_ENV: str(theirs.fileno())}
+    argv = [sys.executable, "-m", "hbcore.cli.hbcored"]
+    with subprocess.Popen(argv, env=environment, pass_fds=[theirs.fileno()]) as successor, ours:
+        theirs.close()
+        ours.settimeout(120)
+        assert isinstance(protocol.decode(ours.recv(protocol.MAX_PACKET_BYTES)), protocol.SuccessorReady)
+    assert successor.returncode == 1
+    assert loaded_files.read(get_runtime_dir()) == loaded_files.LoadedFiles()
