@@ -46,6 +46,11 @@ class Watchdog:
         self._first_feed_ns: int | None = None
         self._suspended = False
 
+    @property
+    def has_failed(self) -> bool:
+        """True if the device could not be armed, as after a typing error in its path. Peers then do not rely on it."""
+        return self.error not in ("", "not yet", "none")
+
     def set_policy(self, policy: WatchdogPolicy) -> None:
         """Switch to another timeout with the next feed. A device that `policy` no longer names is disarmed."""
         if policy.device != self.policy.device:

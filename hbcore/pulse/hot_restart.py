@@ -53,7 +53,7 @@ class HotRestart:
         self.managed = managed
         self.has_stale_keys = False
 
-    def read_messages(self, config: ClusterConfig, node: str) -> str:
+    def read_messages(self, config: ClusterConfig, node: str, *, has_watchdog_failed: bool = False) -> str:
         """Read the successor's messages. Return the code of the reason why it cannot take over, or ""."""
         try:
             messages = self.pipe.drain()
@@ -68,7 +68,8 @@ class HotRestart:
                         return "reload-older-release"
                     if message.cluster != config.cluster or message.node != node:
                         return "reload-name-changed"
-                    if config.watchdog not in ("", message.watchdog):  # it stays armed, and nobody would feed it
+                    # An armed watchdog outlives the handover, and nobody would feed it.
+                    if config.watchdog not in ("", message.watchdog) and not has_watchdog_failed:
                         return "reload-watchdog-changed"
                     self.ready = message
                 case _:

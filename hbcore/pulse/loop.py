@@ -351,7 +351,8 @@ class PulseLoop:
         self._poll.register(self._hot_restart.pipe.fileno(), select.POLLIN)
 
     def _read_successor(self, restart: HotRestart) -> None:
-        if code := restart.read_messages(self._settings.config, self._settings.node):
+        config, node = self._settings.config, self._settings.node
+        if code := restart.read_messages(config, node, has_watchdog_failed=self._watchdog.has_failed):
             self._fail_hot_restart(restart, code)
         elif restart.ready is not None and not restart.requested and self._would_lose_peers(restart.ready.keys):
             self._fail_hot_restart(restart, INCOMPATIBLE_CODE)
@@ -413,7 +414,10 @@ class PulseLoop:
         timeout.
         """
         self._links.close()
-        if self._watchdog.policy.is_pair_watchdog:  # the successor may have no use for it, as with a third node
+        # The successor may have no use for a pair's watchdog, as with a third node. One that it replaces had failed
+        # when it asked, but a retry may have armed it since.
+        is_replaced = restart.ready is not None and self._settings.config.watchdog not in ("", restart.ready.watchdog)
+        if self._watchdog.policy.is_pair_watchdog or is_replaced:
             self._watchdog.suspend()
         self._watchdog.close_armed()
         placements, installed, removed = self._gates.export_state()

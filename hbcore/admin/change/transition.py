@@ -41,6 +41,11 @@ class NodeTransition(Struct, frozen=True):
         return (loaded, self.old.digest) != (self.validation.config_digest, self.new.digest)
 
     @property
+    def has_watchdog_failed(self) -> bool:
+        """True if the node could not arm its watchdog, which a reload may then replace."""
+        return any((alarm.code, alarm.subject) == ("alarm-watchdog", self.status.node) for alarm in self.status.alarms)
+
+    @property
     def removed_links(self) -> list[ConfiguredLink]:
         return [link for link in self.old.links if _identify(link) not in map(_identify, self.new.links)]
 
@@ -107,7 +112,7 @@ class Transition(Struct, frozen=True):
     def require_safe(self, down_nodes: list[str]) -> None:
         """Raise ControlError if loading the change could interrupt the heartbeats or reset a node."""
         for name, node in self.nodes.items():
-            if node.old.watchdog not in ("", node.new.watchdog):
+            if node.old.watchdog not in ("", node.new.watchdog) and not node.has_watchdog_failed:
                 raise ControlError("change-watchdog-armed", node=name, device=node.old.watchdog)
         if any(node.old.timers != node.new.timers for node in self.nodes.values()):
             for (name, node), (other_name, other) in itertools.pairwise(self.nodes.items()):

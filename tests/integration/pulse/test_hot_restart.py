@@ -14,8 +14,10 @@ import pytest
 from hbcore.cli.hbcored import build_parser
 from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
 from hbcore.host.storage.node_state import STATE_FORMAT
+from hbcore.host.watchdog import SOFTDOG_WAIT_NS, Watchdog
 from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.watchdog import WatchdogPolicy
 from hbcore.pulse.hot_restart import HotRestart
 from hbcore.pulse.loop import PulseSettings, build_successor_args
 from hbcore.pulse.supervisor import DaemonSupervisor
@@ -24,6 +26,7 @@ from tests.support.engine.two_nodes import two_node_config
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
 CONFIG, NODE = two_node_config(), "node1"
 CLUSTER = CONFIG.cluster
+MISTYPED = "/nonexistent/wathcdog"
 GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "exclusive": "of another release"}
 
 
@@ -52,6 +55,7 @@ def test_successor_inherits_the_node_name_only_if_it_was_explicit(monkeypatch: p
         ({"watchdog": "/dev/watchdog"}, "/dev/watchdog", ""),
         ({"watchdog": "/dev/watchdog1"}, "/dev/watchdog", "reload-watchdog-changed"),
         ({}, "/dev/watchdog", "reload-watchdog-changed"),
+        ({"watchdog": "/dev/watchdog"}, MISTYPED, ""),
     ],
 )
 def test_successor_with_another_version_name_or_watchdog_is_rejected(
@@ -76,7 +80,12 @@ def test_successor_with_another_version_name_or_watchdog_is_rejected(
     }
     successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields, **differences}))
     running = msgspec.structs.replace(CONFIG, watchdog=old_watchdog)
-    assert (hot_restart.read_messages(running, NODE), bool(hot_restart.ready)) == (code, not code)
+    watchdog = Watchdog(WatchdogPolicy(old_watchdog))
+    if old_watchdog == MISTYPED:
+        for now_ns in (0, SOFTDOG_WAIT_NS):
+            watchdog.feed(now_ns)
+    refusal = hot_restart.read_messages(running, NODE, has_watchdog_failed=watchdog.has_failed)
+    assert (refusal, bool(hot_restart.ready)) == (code, not code)
     successors[0].close()
     assert hot_restart.read_messages(CONFIG, NODE) == "reload-failed"
     hot_restart.pipe.close()

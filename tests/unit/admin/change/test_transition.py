@@ -11,7 +11,7 @@ from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema.replication import ValidateConfigResult
-from hbcore.api.schema.status import ClusterStatus, LinkStatus, LocalSettings, Protection, Quorum
+from hbcore.api.schema.status import Alarm, ClusterStatus, LinkStatus, LocalSettings, Protection, Quorum
 from hbcore.config.load import parse_draft
 from hbcore.model.config import SECOND, Timing
 from hbcore.model.timing import PROFILES, can_coexist, compute_lease_timing
@@ -116,3 +116,11 @@ def test_intermediate_timing_can_coexist_with_both_sides() -> None:
 def test_node_change_may_only_add_links_and_remove_those_of_the_old_node(new: str, changed: list[str]) -> None:
     node = make_node("a", "ucast eth0 10.0.0.2\nucast eth0 10.0.0.3\n", new)
     assert node.list_changed_settings(["10.0.0.3"]) == changed
+
+
+@pytest.mark.parametrize(("failed_on", "code"), [("a", ""), ("b", "change-watchdog-armed")])
+def test_watchdog_that_could_not_be_armed_can_be_replaced(failed_on: str, code: str) -> None:
+    node = make_node("a", f"{BOTH}watchdog /dev/wathcdog\n", f"{BOTH}watchdog /dev/watchdog\n")
+    alarm = Alarm(code="alarm-watchdog", text="", since=0.0, subject=failed_on)
+    node = replace(node, status=replace(node.status, alarms=[alarm]))
+    assert find_refusal(node, make_node("b", BOTH, BOTH)) == code
