@@ -19,7 +19,7 @@ from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.admin.groups import checks, group_ids, settings
 from hbcore.admin.groups.checks import CheckChanges, CheckData
-from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
+from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity, is_other_service
 from hbcore.admin.groups.settings import Member, Policy
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
@@ -445,7 +445,8 @@ class GroupFileEditor:
         moved = {current[n].word for n in dropped}
         new = [item for _, item in added if item.word not in moved]
         new += [item for n, item in replaced.items() if item.agent != current[n].agent]
-        self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy)
+        redirected = [item for n, item in replaced.items() if item not in new and is_other_service(current[n], item)]
+        self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy, redirected)
 
     def _find_new_comment(self, group: int, note: str | None) -> str | None:
         """Return the comment to write for `note`, or None to keep the present one with its line breaks."""
@@ -482,11 +483,13 @@ class GroupFileEditor:
         new: Sequence[StoredResource],
         given: GroupSettings,
         policy: Policy | None = None,
+        redirected: Sequence[StoredResource] = (),
     ) -> None:
         """Write to hbcore.yaml what belongs to a group whose line in haresources has just been edited.
 
         The `changed` resources get their `params` and `policy`. The `new` ones among them also get the settings of
-        their profiles, and the timeouts that their agents recommend if those exceed the defaults.
+        their profiles, and the timeouts that their agents recommend if those exceed the defaults. The `redirected` ones
+        keep their settings, but run another service (`is_other_service`).
         """
         settings.refuse_pacemaker_options({"--clone": given.clone, "--meta": given.meta})
         lines, problems = haresources.parse(self.files.haresources)
@@ -497,7 +500,9 @@ class GroupFileEditor:
         changed = [item for item in changed if item.word in indexes]  # the others were both replaced and dropped
         added = [lines[group].resources[indexes[item.word]] for item in changed if item in new]
         if "exclusive" not in given.options:
-            self._assume_exclusivity(group, added)
+            is_vouched = self._get_declared_exclusivity(lines[group]) == "false"
+            others = [lines[group].resources[indexes[item.word]] for item in changed if item in redirected]
+            self._assume_exclusivity(group, [*added, *others] if is_vouched else added)
         self._write_profiles(group, added, given)
         is_exclusive = self._will_be_exclusive(lines[group], given)
         policies: dict[int, Policy] = {}

@@ -19,12 +19,36 @@ from hbcore.api.schema.changes import OverlapQuestion
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import group_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
+from hbcore.config.edit.resource_spec import StoredResource
 from hbcore.config.exclusivity import is_known_non_exclusive
 from hbcore.config.load import parse_valid
 from hbcore.config.mounts import is_writable_share
 from hbcore.file_text import encode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import Resource
+
+# The agents of resource-agents that run an arbitrary service, each with the parameters that say which one.
+_GENERIC_AGENTS = {
+    "anything": ("binfile", "cmdline_options"),
+    "docker": ("image", "run_cmd"),
+    "docker-compose": ("dirpath", "ymlfile"),
+    "lxc": ("container", "config"),
+    "podman": ("image", "run_cmd"),
+    "rkt": ("image", "run_cmd"),
+    "VirtualDomain": ("config",),
+    "Xen": ("xmfile",),
+}
+
+
+def is_other_service(old: StoredResource, new: StoredResource) -> bool:
+    """True if an edit points a generic agent at a service for which `exclusive: false` has not vouched."""
+
+    def select(resource: StoredResource) -> set[object]:
+        names = _GENERIC_AGENTS.get(resource.agent.rpartition(":")[2], ())
+        arguments = [argument for argument in resource.word.split("::")[1:] if argument.partition("=")[0] in names]
+        return {*arguments, *(parameter for parameter in resource.params if parameter.name in names)}
+
+    return select(old) != select(new)
 
 
 class AssumedExclusivity(Struct, frozen=True):

@@ -29,7 +29,7 @@ def place(tmp_path: Path) -> Path:
     """The configuration of three nodes without fencing."""
     files = {**BASE, "ha.cf": BASE["ha.cf"] + "node node3\n", "haresources": "", "hbcore.yaml": "schema: 1\n"}
     directory = write_config(tmp_path / "ha.d", files)
-    for name in ("caddy", "unbound", "LVM"):
+    for name in ("caddy", "unbound", "LVM", "docker"):
         (directory / "resource.d" / name).write_text(SCRIPT)
         (directory / "resource.d" / name).chmod(0o755)
     return directory
@@ -92,6 +92,13 @@ def test_yes_does_not_cover_a_later_service(place: Path, change: ChangeRequest, 
     preview = apply(place, change.with_exclusive(answer) if answer else change)
     assert list_warnings(preview) == ([] if answer else ["overlap-assumed"])
     assert is_exclusive(place) == (answer != "false")
+
+
+@pytest.mark.parametrize(("arguments", "is_asked"), [("image=postgres::name=a", True), ("image=nginx::name=b", False)])
+def test_yes_does_not_cover_another_service_of_a_generic_agent(place: Path, arguments: str, is_asked: bool) -> None:
+    apply(place, add_group("docker::image=nginx::name=a", "false"))
+    preview = apply(place, EditGroup(group=IP, set=[("docker", f"docker::{arguments}")]))
+    assert (preview.overlap is not None) == is_exclusive(place) == is_asked
 
 
 @pytest.mark.parametrize("storage", [DISK, SHARE, "LVM::data"])
