@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin import local_daemon
+from hbcore.admin import local_daemon, service
 from hbcore.admin.change import changeset
 from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file
@@ -166,6 +166,9 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
     for node in running:  # a removal that was never loaded has not proved that the node is stopped
         if node.name == edit.add and node.witness != (node.name in parse_draft(after).witnesses):
             raise ControlError("node-other-role", node=node.name)
+    if cluster is None and edit != NodeEdit() and changeset.is_host_config(context.config_dir) and service.find_pid():
+        # The running nodes would fetch the list and load it, without the checks of their quorum and their links.
+        raise ControlError("node-local-running")
     if cluster is not None and edit != NodeEdit():
         # A version carries one edit of the node list, so the peers could not also revert the pending one.
         if revert != NodeEdit() and set(_list_nodes(after)) != set(_list_nodes(current)):

@@ -116,6 +116,8 @@ MESSAGES: dict[str, str] = {
     "node-change-rolled-back": "the change to the node list was rolled back: {reason}",
     "node-no-daemon": "hbcored is not running on this node, so the state of the other nodes is unknown. Run this on a "
     "node where it is running, or use --local to change only the local configuration",
+    "node-local-running": "the node list cannot be changed with --local while hbcored is running, because the other "
+    "nodes would load it unchecked. Omit that option, or stop hbcored on all nodes first",
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
     "`hbctl system reload`",
     "node-change-local-only": "the change was committed on this node only",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -34,6 +35,16 @@ def c() -> Iterator[Cluster]:
         for node in NODES:
             (cluster.directory(node, "config") / "authkeys").write_text(AUTHKEYS)
         yield cluster
+
+
+def commit_on_one_node(c: Cluster, node: str, *args: str) -> None:
+    """Leave the state of a node command that was interrupted after its first commit.
+
+    With another runtime directory, hbctl takes hbcored for stopped, and so accepts --local.
+    """
+    hbctl = ("env", "HBCORE_RUNTIME=/run/unused", sys.executable, "-m", "hbcore.cli.hbctl")
+    result = c.run(node, *hbctl, "node", *args, "--local", "--others-stopped", "--yes", timeout=120)
+    assert result.code == 0, result
 
 
 def test_running_pair_adds_a_witness_and_then_a_third_server(c: Cluster) -> None:
@@ -136,7 +147,7 @@ def test_node_list_that_only_one_node_has_committed_is_completed_by_the_daemons(
     write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
     c.start(*NODES[:3])
     wait_members(c, *NODES[:3])
-    c.hbctl("node1", "node", "add", "node4", "--no-copy", "--local", "--yes")
+    commit_on_one_node(c, "node1", "add", "node4", "--no-copy")
     until(lambda: all(len(c.status(node)["nodes"]) == 4 for node in NODES[:3]), 120)
 
 
@@ -177,7 +188,7 @@ def test_add_that_was_never_loaded_must_be_canceled_before_a_removal(c: Cluster)
     assert c.hbctl("node3", "cluster", "stop").code == 0
     for node in NODES[:2]:  # a daemon that has not met node3 loads no list that contains it
         assert c.hbctl(node, "system", "reload").code == 0
-    assert c.hbctl("node1", "node", "add", "node4", "--no-copy", "--local", "--yes").code == 0
+    commit_on_one_node(c, "node1", "add", "node4", "--no-copy")
     assert "node-change-pending" in c.hbctl("node1", "node", "remove", "node3", "--yes", "--json").out
     change_membership(c, "node1", "cancel")
     change_membership(c, "node1", "remove", "node3")
@@ -238,7 +249,7 @@ def test_removal_that_was_never_loaded_changes_no_role(c: Cluster) -> None:
         (c.directory(node, "config") / "hbcore.yaml").write_text("schema: 1\nwitness: [node3]\n")
     c.start("node1", "node2")
     c.wait_served(by="node1")
-    assert c.hbctl("node1", "node", "remove", "node3", "--local", "--yes").code == 0
+    commit_on_one_node(c, "node1", "remove", "node3")
     assert "node-other-role" in c.hbctl("node1", "node", "add", "node3", "--no-copy", "--local", "--yes", "--json").out
     c.start("node3")
     wait_members(c, *NODES[:3])

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -19,13 +21,14 @@ from hbcore.admin.provision.copy import check_source
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import ApplyFiles, DiscardEdits, RollBack, SetSetting
 from hbcore.api.requests.config_files import InstallFiles, ReadHostFiles
-from hbcore.api.requests.nodes import AddNode, RemoveNode
+from hbcore.api.requests.nodes import AddNode, NodeRequest, RemoveNode, ReplaceNode
 from hbcore.api.schema.replication import NodeChange, ValidateConfigParams
 from hbcore.cli import hbcored
 from hbcore.daemon.api.config_worker import SyncRequest, SyncResult
 from hbcore.host.storage.config_versions import select_shared
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
+from hbcore.paths import get_runtime_dir
 
 MEMBERS = ("n1", "n2", "n3")
 TEXTS = {
@@ -204,3 +207,20 @@ def test_stopped_node_asks_only_about_the_other_servers(context: AdminContext) -
     assumption = plan_apply(APPLY, context).preview.assumption
     assert assumption is not None
     assert [node for node in MEMBERS if node in assumption.text] == ["n2"]
+
+
+def test_node_list_is_changed_locally_only_while_hbcored_is_stopped(context: AdminContext) -> None:
+    requests: list[NodeRequest] = [AddNode(node="n4"), RemoveNode(node="n3"), ReplaceNode(old="n2", new="n4")]
+    get_runtime_dir().mkdir()
+    hold_lock = (
+        "from hbcore.host.process import instance_lock; from hbcore.paths import get_runtime_dir;"
+        "print(instance_lock.acquire(get_runtime_dir()), flush=True); open(0).read()"
+    )
+    argv = [sys.executable, "-c", hold_lock, "hbcored"]  # the holder is recognized by its command line
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout is not None and holder.stdout.readline()
+        for request in requests:
+            with pytest.raises(ControlError) as refusal:
+                plan_node_change(request, context)
+            assert refusal.value.code == "node-local-running"
+    assert all(plan_node_change(request, context).preview.assumption for request in requests)
