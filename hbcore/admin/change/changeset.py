@@ -19,6 +19,7 @@ from msgspec import Struct
 
 from hbcore.admin import service
 from hbcore.admin.change import commit_checks, identities, new_keys, shared_secrets
+from hbcore.admin.change.ha_cf_change import read_last_node_change
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
@@ -441,7 +442,9 @@ class Changeset(Struct, frozen=True):
         """
         if self.rollout is None or self.has_errors:
             return
-        removed_addresses = self.node_change.old_addresses if self.node_change else ()
+        # A node that has yet to load a committed change of the list still runs the links of the previous one.
+        removed_addresses = read_last_node_change(self.store).removed_addresses
+        removed_addresses = [*removed_addresses, *(self.node_change.old_addresses if self.node_change else ())]
         for name, validation in self.validations.items():
             node = NodeTransition(self.rollout.fetch_status(name), validation)
             if changed := node.list_changed_settings(removed_addresses):

@@ -9,6 +9,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Sequence
 
+import msgspec
+
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import DirectiveEdit, HaCfChange, NodeChange
 from hbcore.config.edit import ha_cf_edit, node_edit
@@ -75,6 +77,12 @@ def edit_local_file(
         return {}
     versions = store.list_versions() if change is not None and change.revert else []
     return {"ha.cf": edit_file(versions, node, store.read_files()["ha.cf"], nodes, change)}
+
+
+def read_last_node_change(store: VersionStore) -> NodeChange:
+    """Return the latest committed change of the node list, which some nodes may not have loaded yet."""
+    changes = (msgspec.convert(version.nodes or {}, NodeChange) for version in store.list_versions())
+    return next((change for change in changes if change.add or change.remove), NodeChange())
 
 
 def edit_nodes(data: bytes | None, nodes: NodeChange | None) -> bytes | None:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change import changeset
 from hbcore.admin.change.file_change import build_preview
-from hbcore.admin.change.ha_cf_change import decode_file
+from hbcore.admin.change.ha_cf_change import decode_file, read_last_node_change
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import refuse_if
 from hbcore.admin.check import members, unicast
@@ -35,7 +35,8 @@ from hbcore.api.requests.nodes import (
 )
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult
-from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding, NodeChange
+from hbcore.api.schema.status import LocalSettings
 from hbcore.config.edit import node_edit
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import load_config, parse_draft
@@ -159,7 +160,7 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
         refuse_if(members.check_node_list(context.store.read_accepted_ha_cf(), current["ha.cf"]))
     daemon = cluster or changeset.find_daemon(context.config_dir)
     running = daemon.status.nodes if daemon else []
-    revert = _plan_revert(current, cluster)
+    revert = _plan_revert(current, cluster, read_last_node_change(context.store))
     before = _apply_edit(current, revert, witness=any(node.witness for node in running if node.name == revert.add))
     edit = _build_edit(request, before)
     after = _apply_edit(before, edit, witness=isinstance(request, AddNode) and request.witness and bool(edit.add))
@@ -179,11 +180,11 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
     return _NodeListChange(current, after, edit, steps, cluster)
 
 
-def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
+def _plan_revert(current: FileContents, cluster: Rollout | None, last: NodeChange) -> NodeEdit:
     """Return the edit that makes the node list in ha.cf match the running cluster's again.
 
     The two differ if a node change was written but never loaded. The edit is empty if they match, or if `cluster` is
-    None.
+    None. If that change is the `last` one, its unicast links are reverted too.
     """
     if cluster is None:
         return NodeEdit()
@@ -194,7 +195,15 @@ def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
     )
     if len(added) > 1 or len(removed) > 1:
         raise ControlError("node-list-mismatch", nodes=", ".join(configured), running=", ".join(cluster.nodes))
-    return NodeEdit("".join(removed), "".join(added))
+    revert = NodeEdit("".join(removed), "".join(added))
+    if (revert.add, revert.remove) != (last.remove, last.add):
+        return revert
+    running = [link.directive.split() for link in (cluster.status.local_settings or LocalSettings()).links]
+    return replace(
+        revert,
+        ucast=tuple(" ".join(words[1:]) for words in running if words[-1] in last.removed_addresses),
+        old_addresses=tuple(words.split()[-1] for words in last.ucast),
+    )
 
 
 def _list_nodes(texts: FileContents) -> list[str]:
@@ -300,7 +309,7 @@ def _plan_steps(before: FileContents, after: FileContents, edit: NodeEdit, rever
         yield _enable_majority(before), revert
     if majority_before and not majority_after:
         yield _enable_majority(after), edit
-        edit = NodeEdit()
+        edit = revert = NodeEdit()  # that step has given every node the final list
     yield after, edit if edit != NodeEdit() else revert
 
 
@@ -309,10 +318,11 @@ def _enable_majority(texts: FileContents) -> FileContents:
     return {**texts, "hbcore.yaml": encode_text(yaml, texts.get("hbcore.yaml"))}
 
 
-def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
+def _check_preconditions(cluster: Rollout, edit: NodeEdit, restored: str = "") -> None:
     """Raise ControlError if the node to remove may be running, or if a remaining node is down.
 
-    Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
+    Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off. So may a
+    node that is `restored` by canceling its removal, because it was stopped for that.
     """
     if edit.remove == cluster.local_node:
         raise ControlError("node-remove-self", node=edit.remove)
@@ -320,7 +330,7 @@ def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
         raise ControlError("node-remove-running", node=edit.remove)
     if edit.remove and edit.remove not in cluster.confirmed_down:
         raise ControlError("node-remove-unfenced", node=edit.remove)
-    down = [node for node in cluster.down_nodes if node != edit.remove]
+    down = [node for node in cluster.down_nodes if node not in (edit.remove, restored)]
     if cluster.quorum_forced:
         if unconfirmed := [node for node in down if node not in cluster.confirmed_down]:
             raise ControlError("node-remove-unfenced", node=unconfirmed[0])
@@ -352,8 +362,8 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
             )
             if index == 0:
                 step.require_ha_cf_loaded()  # the daemons do not check their links when the voters change
-            if step.rollout is not None and step_edit.add:
-                _check_preconditions(step.rollout, change.edit)  # a node may have gone down since the previous step
+            if step.rollout is not None and step_edit.add:  # a node may have gone down since the previous step
+                _check_preconditions(step.rollout, change.edit, restored="" if change.edit.add else step_edit.add)
             committed = step.write(context.command, context.reason, context.user)
             version = committed.number
             step.await_loaded(committed)

@@ -255,3 +255,22 @@ def test_removal_that_was_never_loaded_changes_no_role(c: Cluster) -> None:
     wait_members(c, *NODES[:3])
     change_membership(c, "node1", "cancel")
     assert all(c.status(node)["nodes"][2]["witness"] for node in NODES[:2])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_canceled", [True, False])
+def test_unicast_removal_that_was_never_loaded_can_be_canceled_or_repeated(c: Cluster, is_canceled: bool) -> None:
+    write_config(c, NODES[:3], ha_cf=UCAST)
+    c.start("node1", "node2")
+    c.wait_served(by="node1", timeout=60)
+    wait_members(c, "node1", "node2")
+    for node in NODES[:2]:  # their reloads are refused, because node3 may be running
+        commit_on_one_node(c, node, "remove", "node3")
+    if is_canceled:
+        change_membership(c, "node1", "cancel")
+    else:
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node3", "--yes").code == 0, 60)
+        change_membership(c, "node1", "remove", "node3")
+    for node in NODES[:2]:
+        assert ("192.168.100.3" in (c.directory(node, "config") / "ha.cf").read_text()) == is_canceled
+        assert len(c.status(node)["nodes"]) == (3 if is_canceled else 2)
