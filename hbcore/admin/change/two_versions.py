@@ -5,10 +5,13 @@ The first one has the old files, and omits the groups concerned. Commands, whole
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from msgspec.structs import replace
 
 from hbcore.admin.change import identities
 from hbcore.admin.change.changeset import Changeset, EditPolicy, is_host_config
+from hbcore.admin.change.rollout import Rollout, version_from_ref
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.changes import DraftResult
@@ -24,13 +27,14 @@ def add_concerned(draft: Changeset) -> Changeset:
     """Return the changeset with `concerned`. A local change has none, because one node orders its own operations.
 
     Raises:
-        ControlError: The first version would load a manual edit of ha.cf.
+        ControlError: The first version would load a manual edit of ha.cf, or a server's groups are unknown.
     """
     rollout = draft.rollout
     if rollout is None or draft.has_errors:
         return draft
     old = parse_draft(draft.before)
     names = set(list_concerned_groups(old.groups, parse_draft(draft.after).groups))
+    _require_known_groups(draft, rollout, old.witnesses)
     for node in rollout.peers if draft.superseded else ():
         if node not in old.witnesses:
             diverged = parse_draft({**draft.before, **rollout.fetch_latest_version(node).files})
@@ -41,6 +45,16 @@ def add_concerned(draft: Changeset) -> Changeset:
     if names and draft.transition is None:
         draft.require_ha_cf_loaded()
     return replace(draft, concerned=tuple(sorted(names)))
+
+
+def _require_known_groups(draft: Changeset, rollout: Rollout, witnesses: Collection[str]) -> None:
+    """Refuse to replace a server's version that cannot be fetched, because it may have a resource in any group."""
+    known = {compute_wire_digest(draft.before), compute_wire_digest(draft.after)}
+    for node in rollout.status.nodes:
+        if node.name in rollout.detached and node.name not in witnesses:
+            version = version_from_ref(node.config_version)
+            if version in draft.superseded and version.digest not in known:
+                raise ControlError("change-diverged-unreachable", node=node.name)
 
 
 def add_resumed(draft: Changeset, policy: EditPolicy) -> Changeset:

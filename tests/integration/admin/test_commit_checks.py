@@ -9,18 +9,23 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
-from hbcore.admin.change import changeset, commit_checks
+from hbcore.admin.change import changeset, commit_checks, two_versions
+from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
+from hbcore.api.schema.status import VersionRef
 from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.block_devices import BlockDevice
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.ipc import protocol
+from hbcore.model.config import ConfigVersion
 from hbcore.model.heartbeat import max_groups
 from hbcore.paths import get_runtime_dir
 from tests.support.config.invalid_configs import SCRIPT
+from tests.support.tui.memory_cluster import healthy_status
 
 TEXTS = {
     "ha.cf": "node n1 n2\nbcast lo\nauto_failback off\n",
@@ -120,3 +125,20 @@ def test_reload_that_fails_does_not_propose_the_edited_files(store: VersionStore
         assert isinstance(protocol.decode(ours.recv(protocol.MAX_PACKET_BYTES)), protocol.SuccessorReady)
     assert successor.returncode == 1
     assert loaded_files.read(get_runtime_dir()) == loaded_files.LoadedFiles()
+
+
+@pytest.mark.parametrize("has_other_files", [False, True])
+def test_unknown_groups_of_a_node_without_a_tunnel_are_not_replaced(store: VersionStore, has_other_files: bool) -> None:
+    head, status = store.read_committed(), healthy_status()
+    diverged = ConfigVersion(2, head.ref.digest ^ has_other_files)
+    version = VersionRef(number=diverged.number, digest=diverged.digest)
+    nodes = [node if node.name == status.node else replace(node, config_version=version) for node in status.nodes]
+    rollout = Rollout(get_runtime_dir(), replace(status, nodes=nodes))
+    rollout.detached, rollout.peers = rollout.peers, []
+    draft = changeset.Changeset(store, head.files, head.files, rollout, {}, superseded=(diverged,))
+    if has_other_files:
+        with pytest.raises(ControlError) as refusal:
+            two_versions.add_concerned(draft)
+        assert refusal.value.code == "change-diverged-unreachable"
+    else:
+        assert two_versions.add_concerned(draft).concerned == ()
