@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import commit_checks, identities, new_keys, shared_secrets
+from hbcore.admin.change import commit_checks, identities, new_keys, shared_secrets, unloaded_edits
 from hbcore.admin.change.ha_cf_change import read_last_node_change
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
@@ -438,7 +438,7 @@ class Changeset(Struct, frozen=True):
     def require_ha_cf_loaded(self) -> None:
         """Raise ControlError if a node would load a manual edit of ha.cf that needs the checks of a `Transition`.
 
-        Every commit loads each node's ha.cf from disk. Call this only for a change that has no `transition`.
+        Every commit loads each node's ha.cf from disk. This is for a node command, which has no `transition`.
         """
         if self.rollout is None or self.has_errors:
             return
@@ -642,6 +642,8 @@ def prepare(
         draft = _add_other_versions(draft, head, policy, local_only=local_only)
     if draft.needs_commit or node_change is not None:
         draft.require_quorum()
+    if rollout is not None and draft.needs_commit and not draft.has_errors:
+        _require_peers_loaded(draft, rollout, policy)
     if rollout is None or node_change is not None or draft.has_errors:
         return draft
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
@@ -694,6 +696,20 @@ def _require_common_base(draft: Changeset, rollout: Rollout, head: StoredVersion
             raise ControlError(code, node=node, local_node=rollout.local_node, by=latest.by, command=latest.command)
         if not result.base.startswith(f"{version.digest:08x}") and result.base != compute_shared_digest(draft.after):
             raise ControlError("config-has-edits", node=node)
+
+
+def _require_peers_loaded(draft: Changeset, rollout: Rollout, policy: EditPolicy) -> None:
+    """Raise ControlError if the change would make a peer load a manual edit of ha.cf that is not part of it.
+
+    `config apply` includes the directives that were edited on this node too, as when the file was copied to all nodes.
+    A node command accepts what `Changeset.require_ha_cf_loaded` does, because the new node's links may be prepared.
+    """
+    own = draft.validations[rollout.local_node].edited_ha_cf
+    included = set(own.keywords) if own is not None and policy is not EditPolicy.REFUSE else set()
+    for edit in unloaded_edits.list_edits(rollout, {node: draft.validations[node] for node in rollout.peers}):
+        is_included = draft.node_change is not None or included.issuperset(edit.keywords)
+        if edit.renames_cluster or not is_included:
+            raise edit.build_refusal()
 
 
 def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolicy, *, local_only: bool) -> Changeset:

@@ -27,14 +27,16 @@ from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
+from hbcore.api.schema.replication import ConfigFinding, EditedHaCf, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
 from hbcore.config.data_location import NO_STORAGE_CODE
+from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.config.refusals import enforce_refusals
+from hbcore.file_text import decode_text
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_modes import PRIVATE_MODE
-from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest, select_shared
+from hbcore.host.storage.config_versions import StoreSnapshot, VersionStore, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, has_errors, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
@@ -151,6 +153,23 @@ def validate_files(
         ha_cf_diff=format_config_diff(old_ha_cf, new_ha_cf, "", "")[2:],
         settings=build_local_settings(result.config) if result.config else None,
         subnets=_collect_subnets() if "ha.cf" in files else {},
+        edited_ha_cf=_describe_edited_ha_cf(snapshot, current.config),
+    )
+
+
+def _describe_edited_ha_cf(snapshot: StoreSnapshot, config: ClusterConfig | None) -> EditedHaCf | None:
+    """Return `ValidateConfigResult.edited_ha_cf`. `config` is the committed version with that file."""
+    if config is None or not snapshot.has_ha_cf_edits:
+        return None
+    edited = set(ha_cf_edit.list_directives(decode_text(snapshot.files["ha.cf"])))
+    changed: set[str] = set()
+    for earlier in filter(None, (snapshot.committed.files["ha.cf"], snapshot.accepted_ha_cf)):
+        changed |= edited.symmetric_difference(ha_cf_edit.list_directives(decode_text(earlier)))
+    return EditedHaCf(
+        keywords=sorted(set(map(ha_cf_edit.get_keyword, changed))),
+        cluster=config.cluster,
+        config_digest=f"{config.digest():08x}",
+        settings=build_local_settings(config),
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from hbcore.admin.change import identities
+from hbcore.admin.change import identities, unloaded_edits
 from hbcore.admin.change.changeset import Changeset, EditPolicy, is_host_config
 from hbcore.admin.change.rollout import Rollout, version_from_ref
 from hbcore.admin.dispatch import AdminContext
@@ -42,8 +42,10 @@ def add_concerned(draft: Changeset) -> Changeset:
             names.update(list_concerned_groups(diverged.groups, parse_draft(draft.after).groups))
     if names and old.needs_restart(parse_draft(_select_first_files(draft))):
         raise ControlError("change-move-with-ha-cf")
-    if names and draft.transition is None:
-        draft.require_ha_cf_loaded()
+    # A node that had to restart for the first version would meanwhile start the groups that it omits.
+    for edit in unloaded_edits.list_edits(rollout, draft.validations) if names else ():
+        if edit.needs_restart:
+            raise edit.build_refusal()
     return replace(draft, concerned=tuple(sorted(names)))
 
 

@@ -180,6 +180,22 @@ class ConfigFinding(TextStruct, frozen=True, kw_only=True):
     values: list[str] = []
 
 
+class EditedHaCf(ApiStruct, frozen=True, kw_only=True):
+    """What a node would run if it loaded its committed version with its ha.cf, which was edited by hand.
+
+    Attributes:
+        keywords: The directives that were edited.
+        cluster: Its `ClusterStatus.cluster`.
+        config_digest: Its `NodeStatus.config_digest`.
+        settings: Its `ClusterStatus.local_settings`.
+    """
+
+    keywords: list[str]
+    cluster: str
+    config_digest: str
+    settings: LocalSettings
+
+
 class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
     """The result of "validate-config".
 
@@ -193,6 +209,7 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
         ha_cf_diff: The lines of a unified diff of its ha.cf.
         settings: The node's `ClusterStatus.local_settings` once it has loaded the files; null if they cannot be loaded.
         subnets: The subnets of each of the node's interfaces.
+        edited_ha_cf: Null unless its ha.cf was edited since the last commit.
     """
 
     findings: list[ConfigFinding]
@@ -203,6 +220,7 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
     ha_cf_diff: list[str] = []
     settings: LocalSettings | None = None
     subnets: dict[str, list[str]] = {}
+    edited_ha_cf: EditedHaCf | None = None
 
 
 class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):

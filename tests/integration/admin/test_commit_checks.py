@@ -11,11 +11,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.change import changeset, commit_checks, two_versions
+from hbcore.admin import local_daemon
+from hbcore.admin.change import changeset, commit_checks, staging, two_versions
 from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
-from hbcore.api.schema.status import VersionRef
+from hbcore.api.local_settings import build_local_settings
+from hbcore.api.schema.replication import ValidateConfigResult
+from hbcore.api.schema.status import ClusterStatus, VersionRef
 from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.block_devices import BlockDevice
@@ -57,12 +61,14 @@ def commit(store: VersionStore, name: str, text: str) -> None:
     store.commit([store.read_committed().derive({**files, name: text.encode()}, 2.0)], files)
 
 
-def judge_command(store: VersionStore, haresources: str, yaml: str = TEXTS["hbcore.yaml"]) -> str:
-    """Return the code with which a local change to these files is refused, or ""."""
+def judge_command(
+    store: VersionStore, haresources: str, yaml: str = TEXTS["hbcore.yaml"], *, local_only: bool = True
+) -> str:
+    """Return the code with which a change to these files is refused, or ""."""
     files = store.read_files()
     after = {**files, "haresources": haresources.encode(), "hbcore.yaml": yaml.encode()}
     try:
-        draft = changeset.prepare(store.config_dir, store, files, after, local_only=True)
+        draft = changeset.prepare(store.config_dir, store, files, after, local_only=local_only)
     except ControlError as error:
         return error.code
     assert not draft.has_errors, draft.validations
@@ -142,3 +148,56 @@ def test_unknown_groups_of_a_node_without_a_tunnel_are_not_replaced(store: Versi
         assert refusal.value.code == "change-diverged-unreachable"
     else:
         assert two_versions.add_concerned(draft).concerned == ()
+
+
+@pytest.fixture
+def running(store: VersionStore, monkeypatch: pytest.MonkeyPatch) -> ClusterStatus:
+    """The status of a daemon that has loaded the committed version, as n1 and its peer n2 both report it."""
+    config = run_preflight(store.config_dir, "n1").config
+    assert config is not None
+    status, digest = healthy_status(), f"{config.digest():08x}"
+    nodes = [replace(status.nodes[0], name=name, config_digest=digest, config_version=None) for name in config.nodes]
+    settings, quorum = build_local_settings(config), replace(status.quorum, mode="two-node")
+    status = replace(status, node="n1", cluster=config.cluster, nodes=nodes, local_settings=settings, quorum=quorum)
+    monkeypatch.setattr(local_daemon, "get_status", lambda: status)
+    monkeypatch.setattr(Rollout, "fetch_status", lambda self, node: status)
+    return status
+
+
+def validate_with_edit(store: VersionStore, line: str) -> ValidateConfigResult:
+    """Return the answer of a node on which `line` was appended to ha.cf by hand."""
+    path = store.config_dir / "ha.cf"
+    path.write_text(TEXTS["ha.cf"] + line)
+    result = staging.validate_files(store.config_dir, store.read_files())
+    path.write_text(TEXTS["ha.cf"])
+    return result
+
+
+@pytest.mark.usefixtures("running")
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        ("# a comment\n", ""),
+        ("logfile /dev/null\n", "change-ha-cf-not-loaded"),
+        ("cluster other\n", "change-ha-cf-not-loaded"),
+    ],
+)
+def test_command_loads_no_edit_of_a_peer(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch, line: str, code: str
+) -> None:
+    answer = validate_with_edit(store, line)
+    monkeypatch.setattr(Rollout, "validate_on_peers", lambda *args: {"n2": answer})
+    assert judge_command(store, TEXTS["haresources"] + "n2 10.0.0.3/24/lo\n", local_only=False) == code
+
+
+@pytest.mark.parametrize("line", ["logfile /dev/null\n", "cluster other\n"])
+def test_change_in_two_versions_loads_no_edit_that_needs_a_restart(
+    store: VersionStore, running: ClusterStatus, line: str
+) -> None:
+    files = store.read_files()
+    after = {**files, "haresources": b"n1 10.0.0.1/24/lo app\nn1 10.0.0.2/24/lo db\n"}
+    draft = changeset.Changeset(store, files, after, Rollout(get_runtime_dir(), running), {})
+    assert two_versions.add_concerned(replace(draft, validations={"n2": validate_with_edit(store, "")})).concerned
+    with pytest.raises(ControlError) as refusal:
+        two_versions.add_concerned(replace(draft, validations={"n2": validate_with_edit(store, line)}))
+    assert refusal.value.code == "change-ha-cf-not-loaded"
