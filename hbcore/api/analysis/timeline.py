@@ -32,7 +32,7 @@ class Timeline(Struct, frozen=True):
     outages: Sequence[Outage] = ()
 
     def classify(self, period: Period) -> Availability:
-        """Return the worst that holds for any part of a period. The time before the group's first start is left out."""
+        """Return the worst that holds for any part of a period."""
         outages = [outage for outage in self.outages if outage.overlaps(period.since, period.until)]
         if any(outage.is_confirmed and not outage.is_planned for outage in outages):
             return "failure"
@@ -40,10 +40,7 @@ class Timeline(Struct, frozen=True):
             return "unknown"
         if outages:
             return "planned"
-        if not self.up or self.up[0].since >= period.until:
-            return "unknown"
-        since = max(period.since, self.up[0].since)
-        is_covered = any(up.since <= since and up.until + MAX_GAP_S >= period.until for up in self.up)
+        is_covered = any(up.since <= period.since and up.until + MAX_GAP_S >= period.until for up in self.up)
         return "up" if is_covered else "unknown"
 
 

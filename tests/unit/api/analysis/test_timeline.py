@@ -45,8 +45,8 @@ def draw(segments: list[HistorySegment], *outages: Outage) -> str:
     return "".join(SYMBOLS[timeline.classify(Period(hour * HOUR, (hour + 1) * HOUR))] for hour in range(6))
 
 
-def test_strip_begins_with_the_first_start() -> None:
-    assert draw([record_segment(NODE1, {1.4: "stopped", 2.5: "started"}, open_until=6)]) == "??____"
+def test_hour_in_which_the_record_begins_is_unknown() -> None:
+    assert draw([record_segment(NODE1, {1.4: "stopped", 2.5: "started"}, open_until=6)]) == "???___"
 
 
 def test_time_between_two_runs_of_the_daemons_is_unknown() -> None:
