@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 MAX_LINKS = 40  # path_resolution(7)
+_OUTPUT_FDS = (1, 2)
 _DIRECTORY_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY  # macOS has neither O_PATH nor /proc
 
 
@@ -28,22 +29,46 @@ def open_path(path: str | Path, flags: int, mode: int = 0o666) -> int:
 
 
 def open_private(path: str | Path, flags: int) -> int:
-    """Create or overwrite a file like `open_path`, with mode 600. Raises OSError if another user owns it."""
+    """Create or overwrite a file like `open_path`, with mode 600. Raises OSError if another user owns it.
+
+    The file behind standard output or standard error is not overwritten, because the shell may be appending to it.
+    """
     with contextlib.suppress(FileExistsError):
         return open_path(path, flags | os.O_EXCL, 0o600)  # NFS may give even a new file another owner
-    fd = open_path(path, flags & ~os.O_TRUNC, 0o600)
+    fd = _open_existing(path, flags & ~os.O_TRUNC)
     try:
         info = os.fstat(fd)
-        is_stdout = os.path.sameopenfile(fd, 1)  # under sudo, it belongs to the caller
-        if not _has_trusted_owner(info) and not is_stdout:
-            raise OSError(errno.EEXIST, "belongs to another user; remove it first", str(path))
+        stream = next((stream for stream in _OUTPUT_FDS if os.path.sameopenfile(fd, stream)), None)
+        if stream is None:
+            _require_trusted_owner(info, path)
+        else:  # under sudo, it belongs to the caller
+            os.dup2(stream, fd, inheritable=False)  # a new open file would lack the stream's offset and O_APPEND
         if stat.S_ISREG(info.st_mode):
             os.fchmod(fd, 0o600)
-            os.ftruncate(fd, 0)
+            if stream is None:
+                os.ftruncate(fd, 0)
     except OSError:
         os.close(fd)
         raise
     return fd
+
+
+def _open_existing(path: str | Path, flags: int) -> int:
+    """Open a file for writing. Wait for the reader of a FIFO only if it is not another user's, who may never read."""
+    try:
+        fd = open_path(path, flags | os.O_NONBLOCK, 0o600)
+    except OSError as error:
+        if error.errno != errno.ENXIO:  # fifo(7): it has no reader
+            raise
+        _require_trusted_owner(os.stat(path), path)
+        return open_path(path, flags, 0o600)
+    os.set_blocking(fd, True)
+    return fd
+
+
+def _require_trusted_owner(info: os.stat_result, path: str | Path) -> None:
+    if not _has_trusted_owner(info):
+        raise OSError(errno.EEXIST, "belongs to another user; remove it first", str(path))
 
 
 @contextlib.contextmanager

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import os
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -17,6 +19,7 @@ from hbcore.cli.configure.config_directory import write_directory
 from hbcore.cli.operate.metrics import write_textfile
 from hbcore.history.event_log import EventLog
 from hbcore.trusted_paths import open_path, open_private
+from tests.support.paths import ROOT
 
 NOBODY = 65534
 
@@ -113,3 +116,28 @@ def test_loop_of_links_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "loop").symlink_to("loop")
     with pytest.raises(OSError, match="loop"):
         open_path(tmp_path / "loop", os.O_RDONLY)
+
+
+WRITE_PRIVATE = """import sys
+from hbcore.trusted_paths import open_private
+with open(sys.argv[1], "w", opener=open_private) as file:
+    file.write("text")
+"""
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to another user")
+def test_fifo_of_another_user_is_refused_without_waiting_for_a_reader(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "fifo")
+    os.chown(tmp_path / "fifo", NOBODY, NOBODY)
+    argv = [sys.executable, "-c", WRITE_PRIVATE, str(tmp_path / "fifo")]
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    assert "belongs to another user" in result.stderr
+
+
+@pytest.mark.parametrize("stream", ["stdout", "stderr"])
+def test_output_stream_that_appends_keeps_its_contents(tmp_path: Path, stream: str) -> None:
+    (tmp_path / "log").write_text("earlier ")
+    with (tmp_path / "log").open("a") as log:
+        argv = [sys.executable, "-c", WRITE_PRIVATE, f"/dev/{stream}"]
+        subprocess.run(argv, cwd=ROOT, stdout=log, stderr=log, timeout=60, check=True)
+    assert (tmp_path / "log").read_text() == "earlier text"
