@@ -24,7 +24,10 @@ def describe_release(config_dir: Path) -> list[Message]:
     configured = map_units(config.groups if config else (), AgentPaths(config_dir))
     steps = [make_message("gates-step-remove", unit=name) for name in gated]
     for name, unit in query_units([*gated, *configured.values()]).items():
-        if name in gated or not unit.is_enabled:
+        if unit_gates.is_disk_unit(name):  # such a unit usually cannot be enabled, so only its mount matters
+            if name.endswith(".mount") and unit.is_active:
+                steps.append(make_message("gates-left-mounted", unit=name))
+        elif name in gated or not unit.is_enabled:
             steps.append(make_message("gates-left-running" if unit.is_active else "gates-left-stopped", unit=name))
     return steps
 
@@ -33,7 +36,7 @@ def remove_unit_gates(*, is_migration: bool = False) -> list[Message]:
     """Disable the units that have a gate, and remove the gates. hbcored must be stopped. This can be repeated.
 
     Returns:
-        A message for each unit that still cannot start without its file systems.
+        A message for each unit that still cannot start without its file systems, or that systemd skips.
 
     Raises:
         ControlError: A file could not be changed, or systemd does not answer.
@@ -45,4 +48,8 @@ def remove_unit_gates(*, is_migration: bool = False) -> list[Message]:
             reload_systemd()
     except OSError as error:
         raise ControlError("gates-not-removed", node=node, reason=error) from None
-    return [make_message("gates-mounts-kept", unit=unit, node=node, path=path) for unit, path in kept.items()]
+    messages = []
+    for unit, path in kept.items():
+        code = "gates-unit-skipped" if unit_gates.skips_unit(path) else "gates-mounts-kept"
+        messages.append(make_message(code, unit=unit, node=node, path=path))
+    return messages

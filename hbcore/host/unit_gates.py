@@ -112,6 +112,16 @@ def release_unit_gates(*, frees_mount_units: bool) -> dict[str, Path]:
     return kept
 
 
+def is_disk_unit(unit: str) -> bool:
+    """True if the unit checks or mounts a file system, as opposed to running a service."""
+    return unit.endswith((".mount", ".automount")) or unit.startswith("systemd-fsck@")
+
+
+def skips_unit(drop_in: Path) -> bool:
+    """True if systemd skips a unit because of this drop-in, instead of failing its start."""
+    return _MOUNT_CONDITION in read_text(drop_in)
+
+
 def _find_undefined_mounts(units: Iterable[str]) -> set[str]:
     """Return the mount and automount units that do not exist. A drop-in would only disable a future entry of fstab."""
     mounts = {unit for unit in units if unit.endswith((".mount", ".automount"))}

@@ -34,6 +34,9 @@ MESSAGES = {
     "gates-step-remove": "Remove the gate of {unit}",
     "gates-left-stopped": "{unit} is left stopped and disabled. Start or enable it only if no other node uses its data",
     "gates-left-running": "{unit} is left running, but disabled. Enable it only if no other node uses its data",
+    "gates-left-mounted": "{unit} is left mounted. Unmount it before another node uses its data",
+    "gates-unit-skipped": "systemd skips {unit} on {node}, so that it cannot check or mount a disk that another node "
+    "may be using. To allow that, delete {path}",
     "gates-mounts-kept": "{unit} still starts on {node} only while its file systems are mounted. If its data moves, "
     "delete {path}",
     "gates-not-removed": "{node} cannot remove the gates of its units: {reason}",
