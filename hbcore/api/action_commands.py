@@ -37,6 +37,8 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
             return ["cluster", verb]
         case "drbd-promote":
             return ["drbd", "promote", group]
+        case "undo":  # without its ID, the command would revert whatever this account did last
+            return [verb, action.undo_id]
         case "shutdown":
             return ["cluster", "stop"]
         case "if-off":

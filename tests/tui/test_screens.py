@@ -84,7 +84,7 @@ async def test_undo_is_one_request_and_command_log_lists_each_command() -> None:
         await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl undo", "done")
         assert tui.text.index("hbctl undo") < tui.text.index("takeover"), "the newest first"
         await tui.press("y")
-        assert tui.app.clipboard == "hbctl undo"
+        assert tui.app.clipboard == f"hbctl undo {tui.cluster.actions[-1][0].undo_id}"
         await tui.press("u")
         assert tui.app.screen is tui.app.dashboard, "nothing is left to undo"
         assert executed_verbs(tui) == ["takeover", "undo"]

@@ -167,11 +167,6 @@ class UndoChange(ChangeRequest, frozen=True, kw_only=True):
 
     id: Annotated[str, Meta(max_length=MAX_UNDO_ID_CHARS)]
 
-    def list_arguments(self) -> Iterator[str]:
-        """Yield a version number, but no encoded ID, which means nothing to a reader."""
-        if self.id.isdecimal():
-            yield self.id
-
 
 def build_undo_request(undo_id: str) -> Action | UndoChange:
     """Return the request for an undo ID. It needs the same role as the command that it undoes."""

@@ -5,7 +5,11 @@ from __future__ import annotations
 import pytest
 
 from hbcore.api import undo_id
+from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.config import build_undo_request
+from hbcore.api.schema.actions import ACTION_UNDO_PREFIX, Action
+from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.model import stored_format
 from hbcore.model.undo import Setting, SettingKind, StateChange
 
@@ -23,3 +27,11 @@ def test_id_opens_in_a_later_format_and_is_refused_by_an_earlier_one(monkeypatch
     with pytest.raises(ControlError) as caught:
         undo_id.decode_record(later)
     assert caught.value.message.code == "undo-newer"
+
+
+@pytest.mark.parametrize("prefix", [ACTION_UNDO_PREFIX, CONFIG_PREFIX])
+def test_command_line_of_an_undo_has_its_id(prefix: str) -> None:
+    undo_id = encode_record(UndoRecord((), b"before", b"after"), prefix)
+    request = build_undo_request(undo_id)
+    command = format_action(request, {}) if isinstance(request, Action) else request.format_command()
+    assert command == f"hbctl undo {undo_id}"
