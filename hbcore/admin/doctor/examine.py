@@ -81,11 +81,14 @@ def _compare_owners(nodes: Sequence[ExaminedNode]) -> Iterator[DoctorFinding]:
     servers = [node for node in nodes if node.facts.mounts]
     facts = [server.facts for server in servers]
     yield from owners.diagnose_scans(facts)
+    group_names: set[str] = set()
     for kind in owners.KINDS:
         if not (ids := [str(number) for number in owners.list_ids(facts, kind)]):
             continue
         names = {account.name for found in _look_up(servers, kind, ids).values() for account in found}
-        yield from owners.diagnose_accounts(facts, kind, _look_up(servers, kind, [*ids, *sorted(names)]))
+        yield from owners.diagnose_accounts(facts, kind, _look_up(servers, kind, [*ids, *sorted(names)]), group_names)
+        if kind == "group":
+            group_names = names
 
 
 def _look_up(servers: Sequence[ExaminedNode], kind: AccountKind, keys: list[str]) -> dict[str, list[Account]]:

@@ -8,7 +8,7 @@ compare the results.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -21,7 +21,7 @@ from hbcore.host.process.run import run_process
 from hbcore.host.procfs import list_mounts
 from hbcore.model.config import GroupDef, Severity
 
-KINDS: tuple[AccountKind, ...] = ("user", "group")
+KINDS: tuple[AccountKind, ...] = ("group", "user")  # in the order in which missing ones must be created
 TIMEOUT_S = 5.0  # for a scan, and for a lookup, which may ask a directory server
 MAX_OUTPUT_BYTES = 4 << 20  # about 400,000 files
 NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
@@ -96,7 +96,10 @@ def diagnose_scans(servers: Sequence[NodeFacts]) -> Iterator[DoctorFinding]:
 
 
 def diagnose_accounts(
-    servers: Sequence[NodeFacts], kind: AccountKind, accounts: Mapping[str, Sequence[Account]]
+    servers: Sequence[NodeFacts],
+    kind: AccountKind,
+    accounts: Mapping[str, Sequence[Account]],
+    group_names: Container[str] = (),
 ) -> Iterator[DoctorFinding]:
     """Yield a finding for each server on which the owner of shared files is missing, or has another ID.
 
@@ -108,6 +111,7 @@ def diagnose_accounts(
         kind: Whether to compare users or groups.
         accounts: By node, its accounts for `list_ids` and for all names of those IDs. A node whose lookup has failed
             is missing.
+        group_names: The groups that own shared files, and so need the same ID everywhere.
     """
     yield from (make_unchecked(facts.node, "accounts") for facts in servers if facts.node not in accounts)
     for facts in servers:
@@ -119,14 +123,14 @@ def diagnose_accounts(
                 owner = next((account for account in candidates if account.id == number), None)
                 is_unmapped = mount.is_nfs and number == NOBODY_UID
                 if owner is not None and not is_unmapped:
-                    yield from _compare_account(owner, mount, accounts)
+                    yield from _compare_account(owner, mount, accounts, group_names)
                 elif kind == "user":
                     args = {"group": mount.group, "path": mount.path, "uid": number}
                     yield DoctorFinding(facts.node, Severity.WARNING, "dr-unknown-owner", "fix-owner", args)
 
 
 def _compare_account(
-    owner: Account, mount: MountFact, accounts: Mapping[str, Sequence[Account]]
+    owner: Account, mount: MountFact, accounts: Mapping[str, Sequence[Account]], group_names: Container[str]
 ) -> Iterator[DoctorFinding]:
     for node, found in accounts.items():
         if owner in found:
@@ -140,6 +144,8 @@ def _compare_account(
             severity = Severity.WARNING
             problem = f"account-{owner.kind}-missing"
         fix = problem
+        if problem == "account-user-missing" and owner.name in group_names:
+            fix = "account-user-in-group"  # useradd would create that group with any ID, or fail because it exists
         if holder := next((account for account in found if account.id == owner.id), None):
             fix = "account-taken"
             args["holder"] = holder.name

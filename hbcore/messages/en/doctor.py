@@ -144,6 +144,7 @@ MESSAGES: dict[str, str] = {
     "its local files",
     "fix-account-group-differs": "on {other}: run `groupmod -g {id} {name}`, then chgrp its local files",
     "fix-account-user-missing": "on {other}: useradd -r -u {id} {name}",
+    "fix-account-user-in-group": "on {other}: useradd -r -u {id} -g {name} {name}",
     "fix-account-group-missing": "on {other}: groupadd -g {id} {name}",
     "fix-account-taken": "on {other}, {holder} has the ID {id}: give it an unused one and chown its files, then run "
     "hbctl doctor --peer again",

@@ -6,11 +6,14 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import msgspec
 import pytest
 
 from hbcore.admin.doctor import owners
+from hbcore.admin.doctor.examine import ExaminedNode, _compare_owners
 from hbcore.api.node_facts import Account, AccountKind, MountFact, NodeFacts
 from hbcore.messages import CATALOG
 from hbcore.model.config import Severity
@@ -107,3 +110,14 @@ def test_what_was_not_compared_is_listed() -> None:
     assert [f.code for f in owners.diagnose_scans([standby])] == ["dr-unchecked-unmounted"]
     findings = owners.diagnose_accounts([owner, standby], "user", {"node1": [Account("user", "postgres", 950)]})
     assert [(f.node, f.code) for f in findings] == [("node2", "dr-unchecked-accounts")]
+
+
+def test_missing_group_is_created_before_its_user_and_not_by_useradd() -> None:
+    owner: Any = SimpleNamespace(query=lambda request: [Account(request.kind, "postgres", 950)])
+    standby: Any = SimpleNamespace(query=lambda request: [])
+    servers = build_servers(MountFact("db", "/srv", "complete", [950], [950]))
+    nodes = [ExaminedNode(channel, facts, 0, 0) for channel, facts in zip((owner, standby), servers, strict=True)]
+    assert [finding.format_fix() for finding in _compare_owners(nodes)] == [
+        "on node2: groupadd -g 950 postgres",
+        "on node2: useradd -r -u 950 -g postgres postgres",
+    ]
