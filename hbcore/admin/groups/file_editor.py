@@ -425,6 +425,8 @@ class GroupFileEditor:
             if after is None:
                 kept = [member for n, member in enumerate(self.list_members(group)) if n not in dropped]
                 settings.refuse_appended_storage(item.word, kept)
+        members = self.describe_group(group).members if replaced else []
+        checked = {item.word: members[n] for n, item in replaced.items() if members[n].check}
         keeps_first = 0 not in dropped and 0 not in replaced
         edit = GroupEdit(
             preferred_node=self._resolve_node(given.prefer) if given.prefer else "",
@@ -447,6 +449,17 @@ class GroupFileEditor:
         new += [item for n, item in replaced.items() if item.agent != current[n].agent]
         redirected = [item for n, item in replaced.items() if item not in new and is_other_service(current[n], item)]
         self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy, redirected)
+        if checked and not has_errors(haresources.parse(self.files.haresources)[1]):
+            self._warn_of_dropped_checks(group, checked, given)
+
+    def _warn_of_dropped_checks(self, group: int, old: Mapping[str, ResourceConfigInfo], given: GroupSettings) -> None:
+        """Warn of each check that went with a replaced resource. `old` has those by the word of their replacement."""
+        members = self.list_members(group)
+        chosen = {settings.find_member_or_position(query, members) for query, _ in given.resource_check}
+        words = haresources_edit.list_words(self.files.haresources)[group][1:]
+        for index, (word, new) in enumerate(zip(words, self.describe_group(group).members, strict=True)):
+            if word in old and index not in chosen and new.check != old[word].check:
+                self.notes.append(settings.make_finding("warning", "check-dropped", old=old[word].name, new=new.name))
 
     def _find_new_comment(self, group: int, note: str | None) -> str | None:
         """Return the comment to write for `note`, or None to keep the present one with its line breaks."""

@@ -200,6 +200,8 @@ MESSAGES: dict[str, str] = {
     "If neither it nor a later service needs that storage, run `hbctl resource disable {resource} --group {group}`, "
     "change the storage, and enable the service again",
     "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",
+    "check-dropped": "The health check of {old} is removed with it. To set one for {new}, run `hbctl resource check "
+    "{new}`.",
     "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
     "the check from it and add one with another --name.",
     "check-name-used": "A different check is already named {name}. Choose another --name, or give only --name to use "

@@ -144,3 +144,14 @@ def test_drbd_device_that_a_script_promotes_is_refused_unless_stale_data_is_allo
 
 def test_kill_after_is_only_for_units(place: Path) -> None:
     hbctl(place, f"group add {IP} promote --policy promote:kill_after=5", refusal="kill-after-not-unit")
+
+
+@pytest.mark.parametrize(("options", "is_warned"), [("", True), ("--resource-check systemd:new tcp=81", False)])
+def test_replacing_a_unit_warns_of_its_dropped_check(place: Path, options: str, is_warned: bool) -> None:
+    for unit in ("old", "new"):
+        (place.parent / f"{unit}.service").write_text("[Service]\nExecStart=/bin/false\n")
+    hbctl(place, f"group add {IP} systemd:old --exclusive true")
+    hbctl(place, "resource check systemd:old --tcp 80 --force")
+    command = f"group edit {IP} --set systemd:old systemd:new {options} --dry-run --json"
+    result = run_module("hbcore.cli.hbctl", [*shlex.split(command), "--config", str(place)])
+    assert result.returncode == 0 and ("check-dropped" in result.stdout) == is_warned, result
