@@ -186,6 +186,7 @@ class CreateClusterFlow(ProvisionFlow):
             name=values["name"],
             exclusive=self._exclusive,
             test_failover=bool(values["test"]),
+            fence_agent=self.protection.form.values.get("agent", ""),
         )
 
     def format_command(self) -> str:

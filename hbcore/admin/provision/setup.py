@@ -48,7 +48,7 @@ from hbcore.config.syntax import values
 from hbcore.file_text import decode_text, replace_invalid
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.messages.coded_text import coded, join_sentences
-from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
+from hbcore.model.config import Address, ClusterConfig, FenceDevice, GroupDef, Severity
 from hbcore.model.keys import TUNNEL_KEY
 from hbcore.redact import mask_config_line
 
@@ -68,6 +68,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
         profile: The timing profile.
         overwrite: Replace the configuration of hosts that belong to another cluster.
         test_failover: Finally, test the group as `hbctl group test` does.
+        fence_agent: The agent of the fence devices that the caller adds afterward. Only the forecast depends on it.
     """
 
     servers: tuple[str, ...]
@@ -81,6 +82,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
     profile: str = ""
     overwrite: bool = False
     test_failover: bool = False
+    fence_agent: str = ""
 
 
 def plan_setup(
@@ -146,7 +148,7 @@ def plan_setup(
         for host in sorted(hosts, key=lambda host: host.node not in services.owners.values()):
             steps += plan.plan_start(host)
         if steps:
-            summary += _list_outcomes(files, services.owners)
+            summary += _list_outcomes(files, services.owners, options.fence_agent)
     return ProvisionPlan(
         nodes=[host.node for host in hosts],
         findings=findings,
@@ -193,10 +195,13 @@ def _find_assumed_exclusivity(options: SetupOptions, files: FileContents) -> Ass
     return find_assumed_exclusivity(0, groups[0].resources, groups[0].resources)
 
 
-def _list_outcomes(files: FileContents, owners: Mapping[str, str]) -> Iterator[Message]:
+def _list_outcomes(files: FileContents, owners: Mapping[str, str], fence_agent: str) -> Iterator[Message]:
     """Yield what a power loss would do to each group. This host need not be a node, so it is not examined."""
     if (config := parse_valid(files)) is None:
         return
+    if fence_agent:
+        devices = (FenceDevice(node, fence_agent) for node in config.resource_nodes)
+        config = replace(config, fencing=(*config.fencing, *devices))
     for outcome in list_outcomes(config, check_host=False, locations=owners):
         text = coded("setup-outcome", outcome=coded(outcome.code, **dict(outcome.args)))
         yield Message(code=outcome.code, text=text)

@@ -21,6 +21,7 @@ from hbcore.admin.provision.preflight import check_unicast_targets
 from hbcore.admin.provision.setup import (
     SetupOptions,
     _choose_configuration,
+    _list_outcomes,
     _list_settings,
     _resolve_service,
     advise_on_profile,
@@ -218,3 +219,9 @@ def test_lost_server_is_rebuilt_only_if_no_exclusive_group_may_run_there() -> No
     assert not is_refused(node="b", state="unknown", exclusive=False)
     assert not is_refused(replace(lost, contact="left"), node=None, state="stopped")
     assert not is_refused(replace(lost, reasons=[make_message("declared-off", node="b")]), node=None, state="stopped")
+
+
+@pytest.mark.parametrize(("agent", "code"), [("", "power-loss-confirm-pair"), ("fence_ipmilan", "power-loss-fenced")])
+def test_forecast_of_a_setup_includes_the_fence_devices_that_follow_it(agent: str, code: str) -> None:
+    files = {**make_files("node1 node2"), "haresources": b"node1 db\n", "hbcore.yaml": b"schema: 1\n"}
+    assert [message.code for message in _list_outcomes(files, {}, agent)] == [code]
