@@ -74,6 +74,10 @@ class SplitBrainMonitor:
         """Process a new event of any node."""
         is_local = event.node == state.node_name
         if event.code == ALARM_ACK_CODE:
+            # An acknowledgment covers every alarm up to its date. A witness is not trusted, so it must not be able to
+            # cover those that are yet to come. Correcting the date would not do, because peers repeat old events.
+            if event.node in state.config.witnesses and not is_local and event.at > time.time() + CLOCK_SKEW_S:
+                return
             code, _, group = event.subject.partition(" ")
             if code == SPLIT_BRAIN_CODE and (group in state.groups or group in self.unacknowledged):
                 self._acknowledge(group, event.at, is_local=is_local)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from pathlib import Path
 
 import pytest
@@ -104,3 +105,18 @@ def test_unusable_file_is_kept_and_reported_until_that_is_acknowledged(tmp_path:
     monitor.observe(ack, SingleNode().engine.state)
     assert flush_all(30)
     assert not SplitBrainMonitor(tmp_path, print, asyncio.run).damaged_files
+
+
+@pytest.mark.parametrize(("ahead_s", "is_raised"), [(0, False), (86400, True)])
+def test_witness_cannot_acknowledge_a_future_split_brain(tmp_path: Path, ahead_s: float, is_raised: bool) -> None:
+    world = SimWorld(build_cluster(3, exclusive_groups=1, witnesses=1), MajorityChecker(), seed=1)
+    world.machines[0].boot()
+    world.run(1)
+    engine = world.machines[0].engine
+    assert engine is not None
+    now = time.time()
+    monitor = SplitBrainMonitor(tmp_path, print, asyncio.run)
+    monitor.observe(event(now + ahead_s, "node3", ALARM_ACK_CODE, f"{SPLIT_BRAIN_CODE} {GROUP}"), engine.state)
+    monitor.observe(event(now, "node2", SPLIT_BRAIN_CODE), engine.state)
+    assert flush_all(30)
+    assert bool(monitor.unacknowledged) == is_raised
