@@ -13,6 +13,7 @@ import argparse
 import contextlib
 import os
 import signal
+import stat
 import sys
 import time
 from pathlib import Path
@@ -46,6 +47,7 @@ from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
+from hbcore.paths import DEFAULT_RUNTIME_DIR
 from hbcore.pulse.hot_restart import receive_handover
 from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
@@ -156,7 +158,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     store.restrict_files()
     restrict_files(list_director_files(checked.config, options.config))
     if refusals := select_refusals(checked.problems):
-        options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
+        _create_runtime_dir(options.runtime)
     loaded_files.write_refusals(options.runtime, refusals)
     return PulseSettings(
         node,
@@ -252,13 +254,22 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
     if len(str(options.runtime / "hbcore.sock")) > MAX_SOCKET_PATH_BYTES:
         print(format_message("socket-path-long", path=str(options.runtime), max=MAX_SOCKET_PATH_BYTES), file=sys.stderr)
         return None
-    options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
+    _create_runtime_dir(options.runtime)
     if holder := instance_lock.acquire(options.runtime):
         raise AlreadyRunningError(holder)
     settings = replace(settings, incarnation=_advance_incarnation(options.state))
     _check_no_other_manager(settings.config)
     loaded_files.write(options.runtime, _find_edits(options, settings.config, joining=True))
     return settings
+
+
+def _create_runtime_dir(path: Path) -> None:
+    """Create the directory, or close it to other users if it was made by hand, as for a permit."""
+    path.mkdir(mode=0o750, parents=True, exist_ok=True)
+    info = path.stat()
+    # Any other directory is the administrator's choice, and may be shared with other programs.
+    if path == Path(DEFAULT_RUNTIME_DIR) and info.st_uid == os.geteuid() and info.st_mode & stat.S_IRWXO:
+        path.chmod(0o750)
 
 
 def _check_no_other_manager(config: ClusterConfig) -> None:
