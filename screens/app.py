@@ -408,6 +408,10 @@ class HbApp(BaseApp):
             self.perform(action)
             return
         for hidden in (*self.view.ACTIONS, *self.global_actions):
+            if hidden.id.startswith("tab.") and key in self.get_keys(hidden):
+                code = "tui-tab-unused" if self.model.live_source.supports(hidden.requires) else "tui-tab-unsupported"
+                self.notify(format_message(code, tab=hidden.format_label(self)), severity="warning")
+                return
             is_meant = hidden.mutates and key in self.get_keys(hidden) and hidden.applies_to_selection(self)
             if is_meant and (refusal := describe_restriction(hidden.requires)):
                 alternative = get_argument(refusal.coded, "alternative")  # it goes first, to fit the message row

@@ -564,3 +564,12 @@ async def test_alternative_to_a_key_of_the_other_backend_fits_the_message_row() 
         await tui.select(f"group:{healthy_status().groups[0].name}")
         await tui.press("B")
         await tui.shows("`hbctl group move GROUP NODE`")
+
+
+async def test_key_of_a_hidden_tab_says_why_it_is_hidden() -> None:
+    async with running_tui(WIDE, healthy_status()) as tui:
+        await tui.press("7")
+        await tui.shows("has nothing to show there")
+        get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
+        await tui.press("7")
+        await tui.shows("backend does not support it")

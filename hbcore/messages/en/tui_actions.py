@@ -28,6 +28,8 @@ MESSAGES: dict[str, str] = {
     "tui-stay-for": "for",
     # Why an action is disabled
     "tui-action-not-offered": "This action does not apply to the current view or selection.",
+    "tui-tab-unused": "The tab {tab} is hidden, because the cluster has nothing to show there.",
+    "tui-tab-unsupported": "The tab {tab} is hidden, because the cluster's backend does not support it.",
     "tui-blocked-backend": "Use `{alternative}`. The cluster's backend does not support this action.",
     "tui-blocked-maintenance": "{group} is in maintenance.",
     "tui-blocked-running": "{group} is already running.",
