@@ -70,7 +70,10 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
             replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.subject))))
             for item in current.alarms
         ],
-        fence_devices=[replace(item, checked_at=None) for item in current.fence_devices],
+        # hbcored dates every periodic check, but Pacemaker only a change of the result.
+        fence_devices=[
+            item if current.is_pacemaker else replace(item, checked_at=None) for item in current.fence_devices
+        ],
         checks=[checks.get(_check_key(item)) or replace(item, checked_at=None) for item in current.checks],
         replicas=[_stabilize_replica(item) for item in current.replicas],
     )
