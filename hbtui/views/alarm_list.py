@@ -201,9 +201,16 @@ def render_matrix(
             lines.append((title, (format_message("tui-node-view-no-data", reason=reason), "muted")))
         else:
             lines.append((title, *_render_overdue_view(view, layout, now)))
-        if any(other.contact.get(node) == "lost" for other in views.values()):
+        is_lost = any(other.contact.get(node) == "lost" for other in views.values())
+        if is_lost and not any(_has_fenced(other.status, node) for other in views.values()):
             hints.append(((format_message("tui-node-view-hint", node=name), "warn"),))
     return [*lines, *hints]
+
+
+def _has_fenced(status: ClusterStatus, name: str) -> bool:
+    """True if Pacemaker has fenced the node, so that nobody needs to check whether it still runs anything."""
+    node = status.find_node(name)
+    return node is not None and any(reason.code == "pcmk-node-fenced" for reason in node.reasons)
 
 
 def _render_matrix_header(short_names: Mapping[str, str], layout: _MatrixLayout) -> Iterator[TextRun]:

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.analysis.split_brain import build_node_view
 from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.analysis.summary import get_fencing_state
-from tests.support.pacemaker.file_cluster import SteppedCluster
+from hbcore.pacemaker.snapshot import CRM_MON_ARGV
+from hbtui.views.alarm_list import render_matrix
+from tests.support.pacemaker.file_cluster import SteppedCluster, run_tool, status_from_file
 from tests.support.pacemaker.samples import APP
 
 pytestmark = pytest.mark.needs("crm_mon", "crm_simulate")
@@ -28,3 +31,17 @@ def test_history_has_the_state_of_fencing_and_stays_idle(c: SteppedCluster) -> N
     recorded = stabilize(c.read_status(), None)
     assert [get_fencing_state(recorded, node) for node in recorded.nodes] == ["ok"] * 3
     assert compute_delta(recorded, stabilize(c.read_status(), recorded)) is None
+
+
+def test_alarm_page_asks_to_check_a_lost_node_only_until_it_is_fenced(c: SteppedCluster) -> None:
+    def render(fence_history: str) -> str:
+        mon = run_tool(c.path, *CRM_MON_ARGV).replace("</nodes>", f"</nodes>{fence_history}", 1)
+        status = status_from_file(c.path, mon)
+        lines = render_matrix(status, {"a": build_node_view(status, 0.0)}, {}, (), {}, 0.0)
+        return "".join(text for line in lines for text, _ in line)
+
+    c.run(f"crm_simulate --xml-file {c.path} --node-fail c --save-output {c.path}")
+    assert "whether c is up" in render("")
+    c.transition()
+    fenced = '<fence_history><fence_event target="c" action="reboot" status="success"/></fence_history>'
+    assert "whether c is up" not in render(fenced)
