@@ -190,10 +190,11 @@ def _is_unmanaged(item: Element, context: ResourceContext) -> bool:
 def _advise_on_unmanaged(group: str, context: ResourceContext) -> str:
     """Return the step that puts an unmanaged group under Pacemaker's control again."""
     members = list(context.definitions.get(group, Element("none")).iter())
-    if any(not is_true(meta.read_attribute(item, "is-managed") or "true") for item in members):
-        return coded("pcmk-repair-manage", group=group)
-    if any(item.get("id") in context.causes.unmanaged for item in members):
+    # A maintenance comes first, because the TUI offers to end one unless the step is to manage the group.
+    if any(is_true(meta.read_attribute(item, "maintenance") or "") for item in members):
         return coded("pcmk-repair-group-maintenance", group=group)
+    if any(item.get("id") in context.causes.unmanaged for item in members):
+        return coded("pcmk-repair-manage", group=group)
     blocker = context.causes.cluster_blocker
     is_cluster_wide = blocker is not None and blocker.code == "pcmk-why-maintenance"
     return coded("remedy-pcmk-why-maintenance" if is_cluster_wide else "pcmk-repair-inherited")

@@ -12,6 +12,7 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.agents import HOOKS_RESOURCE
 from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
+from hbcore.messages.coded_text import get_argument, ref_of
 from screens.actions.node import confirm_on_node, confirm_test
 from screens.base import BaseApp, UiAction
 from screens.pages.output import OutputPage
@@ -54,13 +55,13 @@ def open_logs(app: BaseApp, group_name: str, resource: str, first_node: str = ""
 # -- Conditions --------------------------------------------------------------------------------------------------------
 
 
-def is_unmanaged(group: GroupStatus) -> bool:
-    return any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons)
-
-
 def is_in_maintenance(group: GroupStatus) -> bool:
-    """True if the group is in maintenance or, with Pacemaker, is unmanaged."""
-    return group.maintenance in ("pending", "on") or is_unmanaged(group)
+    """True if the group is in maintenance. Pacemaker's `is-managed=false` is none: no end of maintenance lifts it."""
+    reasons = (reason for reason in group.reasons if reason.code == "pcmk-group-unmanaged")
+    repairs = (ref_of(get_argument(reason.coded, "repair")) for reason in reasons)
+    return group.maintenance in ("pending", "on") or any(
+        not ref or ref["code"] != "pcmk-repair-manage" for ref in repairs
+    )
 
 
 def is_promotable(group: GroupStatus) -> bool:

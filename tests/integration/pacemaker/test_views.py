@@ -11,6 +11,7 @@ from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.analysis.summary import get_fencing_state
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV
 from hbtui.views.alarm_list import render_matrix
+from screens.actions.group import is_in_maintenance
 from tests.support.pacemaker.file_cluster import SteppedCluster, run_tool, status_from_file
 from tests.support.pacemaker.samples import APP
 
@@ -45,3 +46,10 @@ def test_alarm_page_asks_to_check_a_lost_node_only_until_it_is_fenced(c: Stepped
     c.transition()
     fenced = '<fence_history><fence_event target="c" action="reboot" status="success"/></fence_history>'
     assert "whether c is up" not in render(fenced)
+
+
+def test_group_with_an_unmanaged_member_can_begin_and_then_end_a_maintenance(c: SteppedCluster) -> None:
+    c.run("crm_resource --resource web --meta --set-parameter is-managed --parameter-value false")
+    assert not is_in_maintenance(c.read_group("app"))
+    c.run("crm_resource --resource app --meta --set-parameter maintenance --parameter-value true")
+    assert is_in_maintenance(c.read_group("app"))
