@@ -196,7 +196,19 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     """
     planned = await _build_plan(action, now)
     plan = replace(planned.plan, command=format_action(action, now.status.display_names))
-    return replace(planned, plan=add_digest(hazards.raise_level(plan, action, now)))
+    plan = hazards.raise_level(plan, action, now)
+    return replace(planned, plan=add_digest(plan, _describe_membership(action, now)))
+
+
+def _describe_membership(action: Action, now: Observation) -> object:
+    """Return, for the confirmation that a node is off, a value that changes if the node has been back in the meantime.
+
+    An operator who has seen that a node is off knows nothing about a later boot of it. Corosync forms a new ring
+    whenever a node joins or leaves. A remote node is in no ring, but Pacemaker records what it does there.
+    """
+    if action.verb != "fence" or not action.confirm_off:
+        return None
+    return now.snapshot.corosync.get("Ring ID"), [item for item in now.operations if item.node == action.node]
 
 
 def find_refusal(action: Action, now: Observation) -> Message | None:

@@ -9,7 +9,7 @@ import pytest
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.api.requests.config import SetSetting
 from hbcore.api.schema.actions import Action
-from tests.support.pacemaker.file_cluster import SteppedCluster
+from tests.support.pacemaker.file_cluster import QUORUMTOOL_OUTPUT, SteppedCluster
 from tests.support.pacemaker.samples import APP, PREFERS_A
 
 pytestmark = [pytest.mark.needs("crm_mon", "crm_simulate"), pytest.mark.slow]
@@ -67,3 +67,13 @@ def test_disabling_fencing_needs_consent_while_a_node_waits_for_it(c: SteppedClu
     lose_node(c, "a")
     hazard = preview_change(request, context).hazard
     assert hazard is not None and (hazard.message.code, hazard.name) == ("hazard-unfenced-start", "a")
+
+
+def test_confirmation_is_outdated_if_the_node_has_rejoined_and_is_lost_again(c: SteppedCluster) -> None:
+    start_with_fencing(c)
+    lose_node(c, "c")
+    action = Action(verb="fence", node="c", confirm_off=True)
+    confirmed = c.plan(action)
+    assert confirmed.changed and c.plan(action).digest == confirmed.digest
+    c.replace_tool("corosync-quorumtool", f"sed 's/1[.]d/1.15/' {QUORUMTOOL_OUTPUT}")
+    assert c.plan(action).digest != confirmed.digest
