@@ -197,7 +197,32 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     planned = await _build_plan(action, now)
     plan = replace(planned.plan, command=format_action(action, now.status.display_names))
     plan = hazards.raise_level(plan, action, now)
-    return replace(planned, plan=add_digest(plan, _describe_membership(action, now)))
+    essence = replace(plan, effects=_reduce_retries(plan.effects, now))
+    digest = add_digest(essence, _describe_membership(action, now)).digest
+    return replace(planned, plan=replace(plan, digest=digest))
+
+
+def _reduce_retries(effects: Iterable[PlannedEffect], now: Observation) -> list[PlannedEffect]:
+    """Return the effects, with only the destination of each group whose start has failed, and that is still down.
+
+    While Pacemaker retries, the members of that group are in turn moved, recovered or only started. Any of these
+    plans ends with the group on the same node, so the user's consent to one holds for the others.
+    """
+    failed = {item.resource for item in now.operations if (item.task, item.outcome) == ("start", "failed")}
+    retried: dict[str, str] = {}  # the group, by its own name and by those of its members
+    for group in now.status.groups:
+        members = set(map(get_resource_id, group.resources))
+        if members & failed and not group.is_up and not group.instances:
+            retried |= dict.fromkeys((group.name, *members), group.name)
+    kept = []
+    destinations = set()
+    for effect in effects:
+        name = retried.get(effect.subject.partition(", ")[0])
+        if name is None or effect.kind not in ("start", "move", "stop"):
+            kept.append(effect)
+        elif effect.kind != "stop":
+            destinations.add((name, effect.to or effect.node))
+    return [*kept, *(PlannedEffect(kind="start", subject=name, node=node) for name, node in destinations)]
 
 
 def _describe_membership(action: Action, now: Observation) -> object:

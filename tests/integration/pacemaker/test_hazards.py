@@ -77,3 +77,15 @@ def test_confirmation_is_outdated_if_the_node_has_rejoined_and_is_lost_again(c: 
     assert confirmed.changed and c.plan(action).digest == confirmed.digest
     c.replace_tool("corosync-quorumtool", f"sed 's/1[.]d/1.15/' {QUORUMTOOL_OUTPUT}")
     assert c.plan(action).digest != confirmed.digest
+
+
+def test_consent_outlasts_the_retry_of_a_failed_start(c: SteppedCluster) -> None:
+    c.write("abc", "pacemaker-3.9", APP, PREFERS_A)
+    c.run("crm_attribute --name start-failure-is-fatal --update false")
+    c.transition("--op-fail web_start_0@a=1")
+    action = Action(verb="group-move", group="app", node="c")
+    before_stop = c.plan(action)
+    c.run(f"crm_simulate --xml-file {c.path} --op-inject web_stop_0@a=0 --save-output {c.path}")
+    after_stop = c.plan(action)
+    assert before_stop.changed and before_stop.effects != after_stop.effects
+    assert before_stop.digest == after_stop.digest
