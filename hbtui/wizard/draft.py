@@ -291,7 +291,9 @@ class GroupDraft:
         """Return the query for the values of the fields that are left empty. It contains no secrets."""
         resources = [
             PlannedResource(
-                spec=mask_secrets(item.spec), is_new=item.original is None or item.original.program != item.program
+                spec=mask_secrets(item.spec),
+                is_new=item.original is None or item.original.program != item.program,
+                name=mask_secrets(item.original.name) if item.original else "",
             )
             for item in self.resources
         ]

@@ -5,6 +5,7 @@ The resources may be incomplete or invalid, because the user is still entering t
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Mapping
 from contextlib import suppress
 from xml.etree.ElementTree import Element
@@ -25,8 +26,9 @@ from hbcore.config.parsers import haresources
 from hbcore.config.parsers.hbcore_yaml import POLICY_TIME_FIELDS
 from hbcore.file_text import encode_text
 from hbcore.model.config import SECOND, Resource
-from hbcore.pacemaker.cib import policies, primitives
-from hbcore.pacemaker.cib.attributes import SettingScope
+from hbcore.pacemaker.cib import policies, primitives, roles
+from hbcore.pacemaker.cib.attributes import TRUE_VALUES, SettingScope, read_property, read_values
+from hbcore.pacemaker.cib.meta import index_resources
 
 # From "Pacemaker Explained", Resource Meta-Attributes and Clone Options. `requires` depends on the fence devices.
 _PACEMAKER_META = {
@@ -122,12 +124,24 @@ def list_pacemaker_defaults(request: ListGroupDefaults, cib: Element) -> GroupDe
         "restarts": str(int(threshold) - 1) if is_limited else "INFINITY",
         "failure_timeout": inherited[f"{META_PREFIX}failure-timeout"],
     }
-    members = [{**common, **_read_initial_policy(item, cib)} for item in request.resources]
-    return GroupDefaults(options=options, members=members)
+    members = [
+        {f"{META_PREFIX}requires": _resolve_requires(cib, item.spec), **common, **_read_initial_policy(item, cib)}
+        for item in request.resources
+    ]
+    return GroupDefaults(options={f"{META_PREFIX}requires": _resolve_requires(cib), **options}, members=members)
+
+
+def _resolve_requires(cib: Element, spec: str = "") -> str:
+    """Return what a resource or group needs before it starts ("Pacemaker Explained", Resource Meta-Attributes)."""
+    is_fenced = (read_property(cib, "stonith-enabled") or "true").lower() in TRUE_VALUES
+    if spec.startswith("stonith:") or not is_fenced:
+        return "quorum"
+    devices = cib.iterfind("configuration/resources//primitive[@class='stonith']")
+    return "unfencing" if any(read_values(item).get("provides") == "unfencing" for item in devices) else "fencing"
 
 
 def _read_initial_policy(resource: PlannedResource, cib: Element) -> Mapping[str, str]:
-    """Return the settings that are written to the CIB together with a new resource."""
+    """Return the settings that are written with a new resource, or when an existing one becomes promotable."""
     if resource.is_new:
         with suppress(ControlError):
             spec = primitives.parse(resource.spec)
@@ -135,4 +149,13 @@ def _read_initial_policy(resource: PlannedResource, cib: Element) -> Mapping[str
             element = primitives.build_element("new", spec, advised)
             policies.add_role_operations(cib, element, advised)
             return policies.read_policy(element)
+    elif (existing := index_resources(cib).get(resource.name)) is not None:
+        key = "promoted_monitor_interval"
+        clone = roles.map_clones(cib).get(resource.name)
+        is_promotable = clone is not None and roles.get_clone_mode(clone) == "promotable"
+        if is_promotable and key not in policies.read_policy(existing):
+            return {key: "never"}  # Pacemaker monitors a primary only with an operation for that role
+        element = copy.deepcopy(existing)
+        policies.set_promoted_monitor(cib, element)
+        return {key: policies.read_policy(element)[key]}
     return {}

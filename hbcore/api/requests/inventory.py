@@ -28,10 +28,15 @@ class DescribeGroup(QueryRequest[GroupConfigInfo], frozen=True, kw_only=True):
 
 
 class PlannedResource(ApiStruct, frozen=True, kw_only=True):
-    """A resource in haresources syntax. Only a new one gets the timeouts that its agent recommends."""
+    """A resource in haresources syntax. Only a new one gets the timeouts that its agent recommends.
+
+    Attributes:
+        name: The name of a resource that is not new, or "".
+    """
 
     spec: str
     is_new: bool
+    name: str = ""
 
 
 class ListGroupDefaults(QueryRequest[GroupDefaults], frozen=True, kw_only=True):

@@ -89,3 +89,29 @@ def test_group_is_fenced_only_if_every_server_is(nodes: list[str], code: str) ->
     before = parse_valid("", yaml, "node1 10.0.0.1 old\n")
     after = parse_valid("", yaml, "node1 10.0.0.1 old\nnode1 10.0.0.2 db\nnode1 10.0.0.3\n")
     assert [note.code for note in protection.list_hbcored_notes(before, after)] == [code]
+
+
+UNFENCING = """<primitive id="scsi" class="stonith" type="fence_scsi"><meta_attributes id="e">
+<nvpair id="f" name="provides" value="unfencing"/></meta_attributes></primitive>"""
+PRIMARY = """<clone id="dbs"><meta_attributes id="e"><nvpair id="f" name="promotable" value="true"/></meta_attributes>
+<primitive id="primary" class="ocf" provider="pacemaker" type="Stateful"/></clone>
+<primitive id="plain" class="ocf" provider="pacemaker" type="Stateful">
+<operations><op id="g" name="monitor" interval="30s"/></operations></primitive>"""
+
+
+@pytest.mark.parametrize(
+    ("enabled", "device", "expected"), [("no", "", "quorum"), ("yes", "", "fencing"), ("yes", UNFENCING, "unfencing")]
+)
+def test_default_of_requires_follows_from_the_fencing(enabled: str, device: str, expected: str) -> None:
+    cib = parse_xml(CIB.replace('"no"', f'"{enabled}"').replace("<resources>", f"<resources>{device}"))
+    assert cib is not None
+    found = defaults.list_pacemaker_defaults(build_query(["", "stonith:fence_xvm"], {}, is_new=False), cib)
+    assert [item["meta.requires"] for item in (found.options, *found.members)] == [expected, expected, "quorum"]
+
+
+def test_existing_resource_has_a_default_for_the_monitor_of_its_primary() -> None:
+    cib = parse_xml(CIB.replace("<resources>", f"<resources>{PRIMARY}"))
+    assert cib is not None
+    resources = [PlannedResource(spec="ocf:pacemaker:Stateful", is_new=False, name=n) for n in ("primary", "plain")]
+    found = defaults.list_pacemaker_defaults(ListGroupDefaults(resources=resources, is_new=False), cib)
+    assert [member["promoted_monitor_interval"] for member in found.members] == ["never", "31s"]
