@@ -297,7 +297,7 @@ def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: in
 
 
 def _find_unstopped(state: EngineState, group: Group, now_ns: int) -> Iterator[Unmet]:
-    states = _current_states(state, group, now_ns)
+    states = _states_after_stop(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
     if any(run_state not in STOPPED_STATES for run_state in states.values()):
         yield _unmet("not-stopped-yet", group=group.name)
@@ -312,12 +312,7 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
     Clearing triggers a new probe and possibly another stop. Both must have ended without a new failure.
     """
     group = state.groups[pending.plan.command.group]
-    states = _current_states(state, group, now_ns)
-    for node, report in state.peer_reports(group).items():
-        if report.unresolved and node in states and _has_overrides(state, state.peers[node]):
-            states[node] = GroupRunState.BLOCKED
-    if group.phase is GroupPhase.BLOCKED:
-        states[state.node_name] = GroupRunState.BLOCKED
+    states = _states_after_stop(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
     stable_states = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES
     for node, run_state in states.items():
@@ -414,6 +409,21 @@ def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, 
     }
 
 
+def _states_after_stop(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
+    """Like `_current_states`, for a command that needs the group to be stopped.
+
+    A node whose probe and stop have both failed reports UNKNOWN. Waiting does not change that, so it counts as BLOCKED.
+    """
+    is_blocked = {state.node_name: group.phase is GroupPhase.BLOCKED} | {
+        name: report.unresolved and _has_overrides(state, state.peers[name])
+        for name, report in state.peer_reports(group).items()
+    }
+    return {
+        node: GroupRunState.BLOCKED if is_blocked[node] else run_state
+        for node, run_state in _current_states(state, group, now_ns).items()
+    }
+
+
 def _find_failed_stops(state: EngineState, group: Group, states: dict[str, GroupRunState]) -> Iterator[Unmet]:
     """Yield a condition for each node on which the stop failed. It is final unless the node may yet be fenced."""
     for node, run_state in states.items():
@@ -438,7 +448,8 @@ def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: i
 def _find_remaining_groups(state: EngineState, node: str, now_ns: int) -> Iterator[Unmet]:
     has_received = node == state.node_name or _has_overrides(state, state.peers[node])  # else reported separately
     for group in state.groups.values():
-        run_state = _current_states(state, group, now_ns).get(node)
+        run_state = _states_after_stop(state, group, now_ns).get(node, GroupRunState.STOPPED)
+        yield from _find_failed_stops(state, group, {node: run_state})
         if run_state in ACTIVE_STATES:
             yield _unmet("group-still-active", group=group.name, node=node)
         elif run_state is GroupRunState.UNKNOWN and has_received:

@@ -147,6 +147,21 @@ def test_cleanup_after_a_stop_by_hand_leaves_no_failure(exclusive: bool) -> None
     assert {entry.failures for entry in engine.state.groups["job"].lifecycle.resources} == {0}
 
 
+@pytest.mark.parametrize("asked", [0, 1], ids=["on the node", "on its peer"])
+@pytest.mark.parametrize(("verb", "node", "group"), [("group-stop", "", "job"), ("standby", A, "")])
+def test_command_fails_if_a_probe_and_its_stop_have_failed(asked: int, verb: str, node: str, group: str) -> None:
+    sim = two_groups()
+    standby = sim.world.machines[0]
+    sim.nodes[0].fails = {"status cron", "stop cron"}
+    assert standby.engine is not None and standby.hot_restart(standby.engine.state.config) == ""
+    sim.run(14)
+    lifecycle = standby.engine.state.groups["job"].lifecycle
+    assert (lifecycle.phase, lifecycle.run_state) == (GroupPhase.BLOCKED, GroupRunState.UNKNOWN)
+    command = execute(sim.world.machines[asked], verb, node, group)
+    sim.run(3)
+    assert result(command) == ("failed", {"stop-failed-on-node"})
+
+
 def test_cleanup_fails_if_the_stop_fails_again() -> None:
     sim = two_groups()
     sim.nodes[1].fails = {"stop cron"}
