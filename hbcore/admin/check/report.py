@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from hbcore.admin import local_daemon
 from hbcore.admin.check import drbd, members, readiness
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.outcomes import list_outcomes
@@ -49,8 +50,16 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     problems = list(checked.problems)
     problems.sort(key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)))
     if checked.config is not None:
-        problems += list_outcomes(checked.config, check_host=is_local)
+        problems += list_outcomes(checked.config, check_host=is_local, locations=_locate_groups(config_dir))
     return [problem for problem in problems if not path.is_file() or problem.location.file == path.name]
+
+
+def _locate_groups(config_dir: Path) -> dict[str, str]:
+    """Return the node of each group, if hbcored on this host uses the directory and answers."""
+    if config_dir.resolve() == Path(get_config_dir()).resolve():
+        with contextlib.suppress(ControlError):  # the forecast then assumes the placement of a healthy cluster
+            return {group.name: group.node or "" for group in local_daemon.get_status().groups}
+    return {}
 
 
 def check_directory(config_dir: Path, node: str, *, is_local: bool = True) -> PreflightResult:
