@@ -344,7 +344,7 @@ class Rollout:
         """Validate each peer's new `files` there, and return the results by node. Peers that go down are skipped.
 
         Raises:
-            ControlError: A peer that is up is unreachable or lacks its credential.
+            ControlError: A peer that is up is unreachable, lacks its credential or cannot write the draft.
         """
         validate = partial(ApiClient.validate_config, nodes=node_change_to_api(node_change), ha_cf=ha_cf)
         with ThreadPoolExecutor(len(self.nodes)) as pool:
@@ -354,8 +354,14 @@ class Rollout:
             }
         results = {}
         for node, call in calls.items():
-            with contextlib.suppress(NodeWentDownError):
+            try:
                 results[node] = call.result()
+            except NodeWentDownError:
+                continue
+            except ControlError as error:
+                if error.code != "receive-failed":  # that names only a path, which every node has
+                    raise
+                raise ControlError("review-rejected-by-peer", node=node, reason=error) from None
         return results
 
     def fetch_latest_version(self, node: str) -> ConfigVersionInfo:
