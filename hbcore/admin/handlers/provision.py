@@ -7,7 +7,7 @@ import os
 import select
 import socket
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import ip_address
 
@@ -15,6 +15,8 @@ import msgspec
 
 from hbcore import __version__
 from hbcore.admin import local_daemon, service
+from hbcore.admin.change.changeset import find_daemon
+from hbcore.admin.change.rollout import query_peers
 from hbcore.admin.change.staging import stage_files
 from hbcore.admin.check.addresses import probe_addresses
 from hbcore.admin.check.preflight import get_local_node_name
@@ -26,7 +28,8 @@ from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, is_local_user
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
 from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError
-from hbcore.api.node_facts import NodeFacts
+from hbcore.api.node_facts import MountFact, NodeFacts
+from hbcore.api.requests.host import CollectFacts
 from hbcore.api.requests.provision import (
     HostSubnet,
     HostSurvey,
@@ -86,7 +89,23 @@ def inspect_draft(request: InspectDraft, context: AdminContext) -> NodeFacts:
     with stage_files(context.config_dir, request.files) as staging_dir:
         encoded = msgspec.json.encode(collect_facts(staging_dir))
     staged_path, real_path = (msgspec.json.encode(str(path))[1:-1] for path in (staging_dir, context.config_dir))
-    return msgspec.json.decode(encoded.replace(staged_path, real_path), type=NodeFacts)
+    facts = msgspec.json.decode(encoded.replace(staged_path, real_path), type=NodeFacts)
+    return msgspec.structs.replace(facts, mounts=_add_scans_of_peers(facts.mounts, context))
+
+
+def _add_scans_of_peers(mounts: Sequence[MountFact], context: AdminContext) -> list[MountFact]:
+    """Return the mounts, with the owners that another node has found in those that are not mounted here.
+
+    `hbctl node add` reaches only one member, but must compare the new host's accounts with the files on every disk.
+    """
+    unmounted = {mount.path for mount in mounts if mount.scan == "unmounted"}
+    rollout = find_daemon(context.config_dir) if unmounted else None
+    if rollout is None:
+        return list(mounts)
+    owners = sorted({group.node for group in rollout.groups.values() if group.node in rollout.peers and group.node})
+    answers = [item for item in query_peers(rollout, owners, CollectFacts()).values() if isinstance(item, NodeFacts)]
+    scans = {mount.path: mount for facts in answers for mount in facts.mounts if mount.scan != "unmounted"}
+    return [scans.get(mount.path, mount) if mount.path in unmounted else mount for mount in mounts]
 
 
 @answer_query.register

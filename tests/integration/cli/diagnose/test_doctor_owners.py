@@ -11,13 +11,19 @@ from typing import Any
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
+from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.doctor import owners
 from hbcore.admin.doctor.examine import ExaminedNode, _compare_owners
+from hbcore.admin.handlers import provision
 from hbcore.api.node_facts import Account, AccountKind, MountFact, NodeFacts
+from hbcore.api.requests.provision import InspectDraft
 from hbcore.messages import CATALOG
 from hbcore.model.config import Severity
 from tests.support.paths import ROOT
+from tests.support.tui.memory_cluster import NODE2, healthy_status
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount, and give files away")
 SCAN = """import sys, msgspec, pathlib
@@ -121,3 +127,16 @@ def test_missing_group_is_created_before_its_user_and_not_by_useradd() -> None:
         "on node2: groupadd -g 950 postgres",
         "on node2: useradd -r -u 950 -g postgres postgres",
     ]
+
+
+def test_member_that_a_new_node_is_compared_with_asks_the_node_with_the_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scanned = MountFact("db", "/srv", "complete", [950], [950])
+    owner, member = build_servers(scanned)
+    status = healthy_status()
+    rollout = Rollout(tmp_path, replace(status, groups=[replace(status.groups[0], node=NODE2)]))
+    monkeypatch.setattr(rollout, "_call_peer", lambda node, request: {NODE2: owner}[node])
+    monkeypatch.setattr(provision, "find_daemon", lambda config_dir: rollout)
+    monkeypatch.setattr(provision, "collect_facts", lambda config_dir: member)
+    assert provision.inspect_draft(InspectDraft(files={}), AdminContext(config_dir=tmp_path)).mounts == [scanned]
