@@ -1605,7 +1605,11 @@ def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> lis
             step = _block_by_constraint(state, step, targets)
             step = replace(step, code=health.find_target_blocker(state, group, node) or step.code)
         if step.kind == "blocked" and not source == node == targets[group.name]:
-            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=step.code)
+            raise (
+                _build_wait_refusal(state, group, now_ns)  # the obstacle is the lost home, and not the one in `future`
+                if step.code == Blocker.HOME_UNCONFIRMED and failover.find_absent_home(state, group, now_ns)
+                else CommandRefusedError("cannot-move", group=group.name, node=node, reason=step.code)
+            )
         if source != node:
             steps.append(step if source else PlanStep("start", group.name, node))
     for node in (override.subject for override in plan.overrides if isinstance(override, StandbyOverride)):

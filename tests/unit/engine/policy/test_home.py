@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.daemon.api.refusals import describe_refusal
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
@@ -480,3 +481,19 @@ def test_failover_to_the_witness_is_refused() -> None:
     sim.node(2).power_off()
     sim.run(3)
     assert sim.node(1).run_command("group-move", "node3", WEB) == "cannot-move"
+
+
+@both_modes
+def test_undo_that_would_leave_a_lost_home_advises_the_move_to_its_target(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    node = sim.node(2)
+    engine = get_engine(sim, 2)
+    move = engine.plan(node.now, Command(CommandVerb.MOVE, "node1", WEB))
+    changes = planner.record_changes(engine.state, move, node.now)
+    command(sim, 2, "group-move", "node1")
+    sim.node(1).power_off()
+    sim.run(3)
+    command(sim, 2, "fence", "node1", "")
+    plan = engine.plan(node.now, Command(CommandVerb.UNDO, restore=changes))
+    text = describe_refusal(engine.state, plan.refused, plan.refused_args, node.now).text
+    assert "its home, node1, is unavailable" in text and f"hbctl group move {WEB} node2" in text
