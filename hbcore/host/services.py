@@ -19,7 +19,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.host.procfs import ROOT
+from hbcore.host.procfs import ROOT, list_directory
 from hbcore.model.config import Resource
 
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
@@ -184,9 +184,13 @@ def reload_systemd() -> None:
 
 @contextlib.contextmanager
 def preserve_unit_links(names: Iterable[str]) -> Iterator[None]:
-    """Restore the units' linked files afterward. Without its link, a unit in /opt, for example, does not exist."""
-    paths = (LINK_DIR / name for name in names)
-    targets = {path: path.readlink() for path in paths if path.is_symlink()}
+    """Restore the linked unit files afterward. Without its link, a unit in /opt, for example, does not exist.
+
+    Those of other units are restored too, because `systemctl disable` follows Also=. Their aliases are not.
+    """
+    named = set(names)
+    links = {path: path.readlink() for path in list_directory(LINK_DIR) if path.is_symlink()}
+    targets = {path: target for path, target in links.items() if path.name in named or path.name == target.name}
     try:
         yield
     finally:
