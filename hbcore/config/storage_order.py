@@ -6,13 +6,21 @@ from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
-from hbcore.config.mounts import find_mount_point, get_pool, iter_mounts, mounts_block_device
+from hbcore.config.mounts import (
+    find_mount_point,
+    get_pool,
+    get_volume_group,
+    iter_mounts,
+    mounts_block_device,
+    to_device_path,
+)
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource
 
 # Agents and services that attach, unlock or reserve a disk, or block a port first, and so belong before storage.
 _PREPARING_AGENTS = frozenset({"iscsi", "open-iscsi", "rbd", "crypt", "sfex", "gcp-pd-move", "portblock"})
+_ISCSI_AGENTS = ("iscsi", "open-iscsi")
 
 
 def find_storage_position(resources: Sequence[Resource | None]) -> int:
@@ -20,11 +28,42 @@ def find_storage_position(resources: Sequence[Resource | None]) -> int:
     return next((index for index, resource in enumerate(resources) if may_use_storage(resource)), len(resources))
 
 
+def find_waiting_storage(earlier: Sequence[Resource], provider: Resource, *, is_used: bool = False) -> Resource | None:
+    """Return the first of the `earlier` resources whose disk an iSCSI session or a volume group provides, or None.
+
+    A name such as a UUID does not tell where its disk comes from. That disk counts only if nothing else explains the
+    order: no provider of the same kind precedes it, and `provider` is not used by later storage (`is_used`).
+    """
+    volume_group = get_volume_group(provider)
+    is_iscsi = provider.base_kind in _ISCSI_AGENTS
+    if not (volume_group or is_iscsi):
+        return None
+    target = provider.parameters.get("target", "")
+    prefixes = (f"/dev/{volume_group}/", f"/dev/mapper/{volume_group.replace('-', '--')}-")  # lvm(8), "Valid names"
+    is_explained = is_used
+    for resource in earlier:
+        path = to_device_path(resource.filesystem[0]) if resource.filesystem and mounts_block_device(resource) else ""
+        if is_iscsi:
+            is_named = bool(target) and f"-iscsi-{target}-lun-" in path  # udev's link in /dev/disk/by-path
+            is_possible = bool(get_volume_group(resource) or get_pool(resource)) or path.startswith("/dev/")
+            is_possible &= not path.startswith("/dev/drbd")
+            is_explained |= resource.base_kind in _ISCSI_AGENTS
+        else:
+            is_named = any(path.startswith(prefix) and not path.startswith(f"{prefix}-") for prefix in prefixes)
+            is_possible = path.startswith("/dev/disk/")
+            is_explained |= bool(get_volume_group(resource))
+        if is_named or (is_possible and not is_explained):
+            return resource
+    return None
+
+
 def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None:
     """Reject mount points that conflict, and refuse a mount that may start too late."""
     check_mount_points(groups, {}, report)
     for group in groups:
         _check_late_mounts(group, report)
+        _check_late_providers(group, report)
+        _check_stacked_disks(group, report)
 
 
 def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, Sequence[str]], report: ProblemReport) -> None:
@@ -66,6 +105,25 @@ def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
         elif service and (find_mount_point(resource) or mounts_block_device(resource)):  # the latter for ZFS
             directory = find_mount_point(resource) or resource.name
             report.refuse(group.location.line, "mount-after-service", directory=directory, resource=service)
+
+
+def _check_late_providers(group: GroupDef, report: ProblemReport) -> None:
+    """Refuse an iSCSI session or a volume group that follows the storage on it, whose start would fail."""
+    resources = () if group.accepts_late_mount else group.resources
+    for index, provider in enumerate(resources):
+        is_used = any(resource.is_storage for resource in resources[index + 1 :])
+        if waiting := find_waiting_storage(resources[:index], provider, is_used=is_used):
+            report.refuse(group.location.line, "disk-provider-late", storage=waiting.name, resource=provider.name)
+
+
+def _check_stacked_disks(group: GroupDef, report: ProblemReport) -> None:
+    """Refuse a disk on a directory that the group has mounted already. Its start would find the other mount there."""
+    directories = set()
+    for resource in group.resources:
+        directory = find_mount_point(resource)
+        if directory and directory in directories and (resource.filesystem is None or mounts_block_device(resource)):
+            report.refuse(group.location.line, "mount-point-stacked", directory=directory, group=group.display_name)
+        directories.add(directory)
 
 
 def _list_mount_points(group: GroupDef, targets: Mapping[str, Sequence[str]]) -> list[PurePosixPath]:

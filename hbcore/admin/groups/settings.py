@@ -17,7 +17,7 @@ from hbcore.api.requests.resource import META_PREFIX, PolicySettings
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit.resource_spec import parse_kind
 from hbcore.config.parsers import hbcore_yaml, params
-from hbcore.config.storage_order import find_storage_position, may_use_storage
+from hbcore.config.storage_order import find_storage_position, find_waiting_storage, may_use_storage
 from hbcore.config.syntax import values
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int
 from hbcore.group_options import GROUP_OPTIONS
@@ -86,12 +86,16 @@ def refuse_appended_storage(spec: str, members: Sequence[Member]) -> None:
     resource = parse_kind(spec)
     if resource is None or not resource.is_storage:
         return
-    position = find_storage_position([parse_kind(member.texts[0]) for member in members])
+    resources = [parse_kind(member.texts[0]) for member in members]
+    position = find_storage_position(resources)
     if position < len(members):
+        service = members[position].name
+        if waiting := find_waiting_storage(list(filter(None, resources[:position])), resource):
+            position = resources.index(waiting)  # a volume group also precedes the mounts of its volumes
         after = members[position - 1].name if position else ""
         raise ControlError(
             "storage-needs-position",
-            service=members[position].name,
+            service=service,
             after=shlex.quote(after),
             last=shlex.quote(members[-1].name),
         )

@@ -700,6 +700,10 @@ HOST_CHECKS = {
     "another directory, or mount it later in that group, or in one that runs with and starts after it",
     "mount-after-service": "{resource} starts before {directory} is mounted, so its data could be lost: put the mount "
     "first, or set the group's `late_mount: accept` if {resource} attaches that disk or does not use it",
+    "disk-provider-late": "{storage} starts before {resource} provides its disk, so it would fail: put {resource} "
+    "first, or set the group's `late_mount: accept` if the disk is another one",
+    "mount-point-stacked": "{group} mounts {directory} twice, so the second mount would fail: use one directory for "
+    "each disk",
     "serial-device-missing": "{device} is not present on this node, so this heartbeat link is down until it appears: "
     "check `dmesg`",
     "serial-not-tty": "{device} is not a serial port: use one such as /dev/ttyS0 or /dev/ttyUSB0",
