@@ -31,6 +31,7 @@ from hbcore.config.refusals import select_refusals
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
+from hbcore.host.procfs import is_on_share
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
 from hbcore.host.storage.config_modes import restrict_files
@@ -142,9 +143,10 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     if checked.config is None or checked.keys is None:
         message = format_message("hbcored-config-invalid", path=str(options.config))
         print(message, file=sys.stderr)
-        if checked.draft is not None and checked.draft.logfile:  # heartbeat users expect errors in this log
+        logfile = checked.draft.logfile if checked.draft is not None else None
+        if logfile and not is_on_share(logfile):  # heartbeat users expect errors in this log
             stamp = time.strftime("%Y-%m-%d %H:%M:%S")
-            with contextlib.suppress(OSError), open(checked.draft.logfile, "a", opener=open_path) as log:
+            with contextlib.suppress(OSError), open(logfile, "a", opener=open_path) as log:
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-config-invalid: {message}\n")
         return None
     version = version or store.read_committed()  # raises the error that the checks have not reported

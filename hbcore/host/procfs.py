@@ -6,6 +6,7 @@ Every read is limited in size, and anything unreadable is skipped. The `root` ar
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,6 +16,8 @@ from msgspec import Struct
 ROOT = Path("/")
 MAX_PIDS = 20_000
 MAX_MOUNTINFO_BYTES = 16 << 20
+MAX_LINKS = 40  # path_resolution(7)
+REMOTE_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "fuse.glusterfs", "fuse.sshfs")
 
 
 class MountEntry(Struct, frozen=True):
@@ -34,6 +37,24 @@ def list_mounts(root: Path = ROOT, pid: str = "self") -> Iterator[MountEntry]:
         mount, _, filesystem = (part.split(" ") for part in line.partition(" - "))
         if len(mount) > 4 and len(filesystem) > 1:
             yield MountEntry(mount[4], filesystem[0], filesystem[1], mount[2], mount[3])
+
+
+def is_on_share(path: str, root: Path = ROOT) -> bool:
+    """True if an absolute path leads to a network file system. That is not entered, because it may hang."""
+    types = {mount.directory: mount.fstype for mount in list_mounts(root)}
+    current, pending = "/", path.split("/")
+    links_left = MAX_LINKS
+    while pending:
+        parent, current = current, os.path.normpath(os.path.join(current, pending.pop(0)))
+        fstype = types.get(current.replace("\\", r"\134").replace(" ", r"\040"), "") if current != "/" else ""
+        if fstype in REMOTE_FILE_SYSTEMS:
+            return True
+        with contextlib.suppress(OSError):  # it is no link
+            if links_left:
+                target = os.readlink(current)
+                current, pending = "/" if target.startswith("/") else parent, [*target.split("/"), *pending]
+                links_left -= 1
+    return False
 
 
 def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:

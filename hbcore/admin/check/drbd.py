@@ -18,7 +18,7 @@ from hbcore.admin.install.components import is_packaged
 from hbcore.config.mounts import iter_mounts, to_device_path
 from hbcore.config.syntax.lines import shorten
 from hbcore.drbd.config import HANDLER_PROGRAM, ConfigReport, examine_resource, format_settings
-from hbcore.host.procfs import read_text
+from hbcore.host.procfs import is_on_share, read_text
 from hbcore.host.services import (
     has_systemd,
     is_enabled_at_boot,
@@ -146,7 +146,7 @@ def _may_provide(name: str, report: ConfigReport, device: str) -> bool:
 
 def _check_own_files(group: GroupDef, config: ClusterConfig, config_dir: Path) -> Iterator[Problem]:
     """Warn about files of hbcored on the volume. It could not end a suspension of I/O while it waits for them."""
-    logs = [Path(log) for log in (config.logfile, config.debugfile) if log]
+    logs = [Path(log) for log in (config.logfile, config.debugfile) if log and not is_on_share(log)]
     own_paths = [config_dir, get_state_dir(), get_runtime_dir(), find_hbctl(), *logs]
     for mount in iter_mounts([group]):
         for path in own_paths if mount.directory.startswith("/") else ():

@@ -35,6 +35,7 @@ from hbcore.host.net.procfs_net import (
     list_local_addresses,
 )
 from hbcore.host.process import realtime
+from hbcore.host.procfs import is_on_share
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
@@ -292,7 +293,10 @@ def _check_ha_cf_settings(config: ClusterConfig, findings: ProblemReport) -> Non
     if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
         summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
         findings.note(0, "profile-defaults", profile=config.applied_defaults[0].profile, settings=summary)
-    if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
+    remote_logs = [path for path in (config.logfile, config.debugfile) if path and is_on_share(path)]
+    for path in remote_logs:
+        findings.refuse(0, "log-on-share", path=path)
+    if config.logfile and config.logfile not in remote_logs and not os.path.isdir(os.path.dirname(config.logfile)):
         findings.warning(0, "log-directory-missing", path=config.logfile, directory=os.path.dirname(config.logfile))
 
 

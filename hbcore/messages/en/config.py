@@ -748,6 +748,7 @@ HOST_CHECKS = {
     "haresources",
     "param-gap": "the script {kind} takes its arguments by position: set {missing} too, because it precedes {name}",
     "script-world-writable": "{path} runs as root and is world-writable: chmod o-w {path}",
+    "log-on-share": "{path} is on a network share, whose outage would hang the writers of the log: use a local disk",
     "log-directory-missing": "cannot write {path} because directory {directory} does not exist: mkdir -p {directory}",
     "vip-on-lo": "this node has {ip} on lo and answers ARP for it even while another node runs the group: run `hbctl "
     "lb setup-real-server {ip}`",
