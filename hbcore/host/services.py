@@ -22,6 +22,7 @@ from msgspec import Struct
 from hbcore.host.procfs import ROOT, list_directory
 from hbcore.model.config import Resource
 
+HBCORED_UNIT = "hbcored.service"
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
 LINK_DIR = Path("/etc/systemd/system")  # `systemctl disable` deletes the aliases and linked unit files here
 POSTGRESQL_CONFIG_DIR = Path("/etc/postgresql")
@@ -30,7 +31,8 @@ _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
 _STOP_SETTINGS = ("Type", "ExecStop", "ExecStopPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
-_DEPENDENCIES = (*_REQUIREMENTS, "Wants", "WantedBy", "ConsistsOf", "Triggers", "After", "Requisite", "PartOf")
+_ORDER = ("After", "Before")
+_DEPENDENCIES = (*_REQUIREMENTS, *_ORDER, "Wants", "WantedBy", "ConsistsOf", "Triggers", "Requisite", "PartOf")
 _DEPENDENTS = ("RequiredBy", "BoundBy", "RequisiteOf", "TriggeredBy")
 _PROPERTIES = (
     *_STATES, *_START_COMMANDS, *_DEPENDENCIES, *_DEPENDENTS, *_STOP_SETTINGS, "RemainAfterExit", "DropInPaths",
@@ -55,6 +57,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         skips_cleanup: It is a oneshot service that only ExecStop= can undo, which systemd skips after a failed start.
         triggers: For a timer, path or socket, the units that it starts.
         after: The units that it is ordered after.
+        before: The loaded units that are ordered after it.
         pulls_in: The services that a request to start it starts too.
         requires: The units in its Requires=, Requisite= and BindsTo=.
         part_of: The units in its PartOf=.
@@ -75,6 +78,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     skips_cleanup: bool
     triggers: tuple[str, ...]
     after: tuple[str, ...]
+    before: tuple[str, ...]
     pulls_in: tuple[str, ...]
     requires: tuple[str, ...]
     part_of: tuple[str, ...]
@@ -162,6 +166,32 @@ def find_starter(name: str, disabled: Set[str], managed: Set[str] = frozenset())
         level = query_units(sorted(names - seen))
         seen |= names
     return ""
+
+
+def map_hbcored_successors() -> dict[str, str]:
+    """Return the units that are ordered after hbcored, directly or not, each with the first unit on that path.
+
+    A managed unit is ordered before hbcored, so it forms a cycle if it follows one of them. Only jobs form cycles, and
+    a unit that neither runs nor starts at boot gets none.
+    """
+    found: dict[str, str] = {}
+    level = {name: name for unit in query_units([HBCORED_UNIT]).values() for name in unit.before}
+    while level:
+        units = {name: unit for name, unit in query_units(level).items() if unit.is_active or unit.is_enabled}
+        found |= {name: level[name] for name in units}
+        level = {later: found[name] for name, unit in units.items() for later in unit.before}
+        level = {name: first for name, first in level.items() if name not in found and name != HBCORED_UNIT}
+    return found
+
+
+def find_cycle_cause(unit: SystemdUnit, successors: Mapping[str, str]) -> str:
+    """Return the unit whose order after hbcored makes this one follow hbcored too, or "". That may be the unit itself.
+
+    `successors` is the result of `map_hbcored_successors`.
+    """
+    if HBCORED_UNIT in unit.after:
+        return unit.name
+    return next((successors[name] for name in unit.after if name in successors), "")
 
 
 def hides_failure(unit: SystemdUnit, resource: Resource) -> bool:
@@ -273,6 +303,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
         skips_cleanup=properties["Type"] == ["oneshot"] and has_only_stop_command,
         triggers=list_names("Triggers"),
         after=list_names("After"),
+        before=list_names("Before"),
         pulls_in=pulls_in,
         requires=list_names("Requisite", *_REQUIREMENTS),
         part_of=list_names("PartOf"),

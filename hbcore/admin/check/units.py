@@ -10,9 +10,11 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.services import (
     LINK_DIR,
     SystemdUnit,
+    find_cycle_cause,
     hides_failure,
     list_unbound_helpers,
     list_unordered_jobs,
+    map_hbcored_successors,
     query_units,
 )
 from hbcore.model.config import GroupDef, Resource
@@ -37,6 +39,7 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
     try:
         units = query_units(find_unit_name(item.agent) for item in agents)
         related = query_units(name for unit in units.values() for name in (*unit.pulls_in, *unit.dependents))
+        successors = map_hbcored_successors() if units else {}
     except OSError as error:
         findings.warning(0, "units-unchecked", reason=error.strerror)
         return
@@ -48,6 +51,9 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
             findings.refuse(line, "unit-no-status", resource=resource.name)
         if group and group.exclusive and not resource.policy.per_node and unit.skips_cleanup:
             findings.refuse(line, "unit-oneshot-no-cleanup", unit=unit.name)
+        cause = find_cycle_cause(unit, successors) if group and resource.agent == "systemd" else ""
+        if cause not in ("", unit.name):
+            findings.refuse(line, "unit-order-cycle", unit=unit.name, other=cause)
         if unit.instances:
             instances = ", ".join(map(format_unit_spec, unit.instances))
             findings.error(line, "unit-wrapper", resource=resource.name, unit=unit.name, instances=instances)
@@ -57,7 +63,7 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
             findings.error(line, "unit-alias", resource=resource.name, spec=format_unit_spec(unit.name))
         elif group and group.exclusive and not resource.policy.per_node and _starts_unmanaged_unit(unit, group):
             findings.error(line, "unit-trigger", resource=resource.name)
-        elif group and resource.agent == "systemd" and "hbcored.service" in unit.after:
+        elif cause == unit.name:
             # The unit's drop-in will have Before=hbcored.service.
             findings.error(line, "unit-after-hbcored", unit=unit.name)
         elif group and group.exclusive and not resource.policy.per_node:

@@ -247,6 +247,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-hostname-changed":       AlarmKind("restart", "warning", "host", LATER),
     "alarm-ha-cf-invalid":          AlarmKind("restart", "warning", "host", LATER),
     "alarm-unit-helper":            AlarmKind("unit", "warning", "host", LATER),
+    "alarm-unit-order":             AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-enabled":           AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-gates-failed":      AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-ungated":           AlarmKind("unit", "warning", "host", LATER),

@@ -1,18 +1,29 @@
-"""Detect units that systemd cannot start, could start unasked, or would report as active after a failure."""
+"""Detect units that systemd cannot start, could start unasked or stop out of order, or would report wrongly."""
 
 from __future__ import annotations
 
 import errno
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TypeVar
 
 from msgspec import Struct
 
-from hbcore.host.services import SystemdUnit, hides_failure, list_unbound_helpers, list_unordered_jobs, query_units
+from hbcore.host.services import (
+    SystemdUnit,
+    find_cycle_cause,
+    hides_failure,
+    list_unbound_helpers,
+    list_unordered_jobs,
+    map_hbcored_successors,
+    query_units,
+)
 from hbcore.host.unit_gates import UnitGate, is_gate_loaded
 from hbcore.model.config import GroupDef, Resource
 
 RETRY_DELAY_S = 1.0
+
+T = TypeVar("T")
 
 
 class UnitWarning(Struct, frozen=True):
@@ -38,8 +49,10 @@ class UnitReport(Struct, frozen=True):
 def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates: Mapping[str, UnitGate]) -> UnitReport:
     """Ask systemd about the units in `names`, a result of `map_units`. This blocks while systemd reloads."""
     try:
-        units = _query_with_retry(list(names.values()))
-        related = _query_with_retry([name for unit in units.values() for name in (*unit.pulls_in, *unit.dependents)])
+        units = _query_with_retry(lambda: query_units(names.values()))
+        related_names = [name for unit in units.values() for name in (*unit.pulls_in, *unit.dependents)]
+        related = _query_with_retry(lambda: query_units(related_names))
+        successors = _query_with_retry(map_hbcored_successors) if units else {}
     except OSError as error:
         return UnitReport([UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})])
     warnings = {}
@@ -53,6 +66,8 @@ def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates
                     unmonitored_groups.add(group.name)
                 is_exclusive = group.exclusive and not resource.policy.per_node
                 found = list(_check_unit(unit, gates.get(name), group.display_name, is_exclusive))
+                if resource.agent == "systemd" and (cause := find_cycle_cause(unit, successors)):
+                    found.append(UnitWarning("alarm-unit-order", unit.name, {"unit": unit.name, "other": cause}))
                 if is_exclusive:
                     helpers = list_unbound_helpers(unit, related, managed)
                     for helper in (*helpers, *list_unordered_jobs(unit, related, managed)):
@@ -62,15 +77,15 @@ def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates
     return UnitReport(list(warnings.values()), frozenset(unmonitored_groups))
 
 
-def _query_with_retry(names: Sequence[str]) -> dict[str, SystemdUnit]:
+def _query_with_retry(query: Callable[[], T]) -> T:
     """Ask again after an error, because systemd drops its connections when an upgrade re-executes it."""
     try:
-        return query_units(names)
+        return query()
     except OSError as error:
         if error.errno == errno.ETIMEDOUT:
             raise
     time.sleep(RETRY_DELAY_S)
-    return query_units(names)
+    return query()
 
 
 def _check_unit(unit: SystemdUnit, gate: UnitGate | None, group: str, is_exclusive: bool) -> Iterator[UnitWarning]:

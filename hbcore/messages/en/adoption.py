@@ -12,6 +12,8 @@ MESSAGES = {
     "Give it a `check` (`--resource-check {resource} run=COMMAND`), or set `monitor_interval: never` if intended",
     "unit-oneshot-no-cleanup": "if the start of {unit} fails halfway, systemd skips its ExecStop=, so it could run on "
     "two nodes: run `systemctl edit {unit}` on each node, and repeat that command as ExecStopPost=-COMMAND",
+    "unit-order-cycle": "{unit} is ordered after hbcored through {other}, so a reboot could skip the stop of the "
+    "groups. Remove hbcored.service from the After= of {other}, and run `systemctl daemon-reload`",
     "unit-after-hbcored": "{unit} is ordered after hbcored, so a reboot could skip the stop of the groups. Remove "
     "hbcored.service and its alias heartbeat.service from the unit's After=, and run `systemctl daemon-reload`",
     "unit-helper-unbound": "{helper} could start on a standby, because PartOf= does not prevent that. Add "
@@ -24,6 +26,7 @@ MESSAGES = {
     "every node first",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "alarm-unit-helper": "{helper} can start on {node} while {unit} runs on another node",
+    "alarm-unit-order": "{unit} is ordered after hbcored on {node}, so a reboot could skip the stop of the groups",
     "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node",
     "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not "
     "in effect",

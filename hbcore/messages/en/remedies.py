@@ -72,6 +72,8 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-disk-reserved": "Add the fence devices again. Or, once no node is frozen, run "
     "`sg_persist --out --clear --param-rk=KEY {disk}` on a node with its key",
     "remedy-alarm-unit-helper": "Add BindsTo={unit} and After={unit} with `systemctl edit {helper}` on {node}",
+    "remedy-alarm-unit-order": "Remove the order after hbcored.service from {other} on {node}, and run "
+    "`systemctl daemon-reload`",
     "remedy-alarm-unit-enabled": "Run `systemctl disable {unit}` on {node}",
     "remedy-alarm-unit-ungated": "Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, "
     "and run `systemctl daemon-reload`",
