@@ -243,6 +243,9 @@ class ResourceRunner:
             if due_ns and resource.kill_after_ns:
                 async with self._get_systemd().kill_after(resource.kind, (due_ns - self._now_ns()) / 1e9):
                     return await self._run_in_order(request)
+            if due_ns and resource.agent == "systemd" and resource.kind.endswith(".service"):
+                async with self._get_systemd().kill_crash_remnants(resource.kind):
+                    return await self._run_in_order(request)
         return await self._run_in_order(request)
 
     async def _run_interruptibly(self, request: effects.RunOperation) -> OperationFinished:

@@ -50,6 +50,8 @@ KILL_REPEAT_S = 5.0  # leaves ExecStopPost= time to clean up
 INTERRUPT_GRACE_S = 3.0  # from SIGTERM to SIGKILL for an interrupted start; well within the default stop allowance
 TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
 SPARED_SUB_STATES = ("running", "stop", "stop-post")  # the start has completed after all, or a stop command runs
+SIGTERM_SUB_STATES = ("stop-sigterm", "final-sigterm")  # systemd only waits for the processes to exit
+CRASH_GRACE_S = 90.0  # systemd's DefaultTimeoutStopSec=
 STOP_DEPENDENCIES = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")  # systemd.unit(5)
 
 NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
@@ -219,6 +221,38 @@ class SystemdDriver:
             yield
         finally:
             task.cancel()
+
+    @contextlib.asynccontextmanager
+    async def kill_crash_remnants(self, unit: str) -> AsyncIterator[None]:
+        """During the block, kill what has outlived a service's crash by CRASH_GRACE_S, if systemd never would.
+
+        An unlimited TimeoutStopSec= lets a working service save its data. Once its main process has crashed, there is
+        no clean stop to wait for. A service that is merely failing its check is not killed, and neither is a stop
+        command, or a unit with SendSIGKILL=no.
+        """
+
+        async def kill() -> None:
+            await asyncio.sleep(CRASH_GRACE_S)
+            while True:
+                with contextlib.suppress(DBusError, OSError, EOFError):
+                    if await self._awaits_remnants_forever(unit):
+                        await self._send_signal(unit, signal.SIGKILL)
+                await asyncio.sleep(KILL_REPEAT_S)
+
+        task = asyncio.create_task(kill())
+        try:
+            yield
+        finally:
+            task.cancel()
+
+    async def _awaits_remnants_forever(self, unit: str) -> bool:
+        return bool(
+            await self._read_property(unit, "SubState") in SIGTERM_SUB_STATES
+            and await self._read_property(unit, "TimeoutStopUSec", "Service") == USEC_INFINITY
+            and await self._read_property(unit, "SendSIGKILL", "Service")
+            and await self._read_property(unit, "ExecMainExitTimestampMonotonic", "Service")
+            and await self._read_property(unit, "Result", "Service") != "success"
+        )
 
     async def is_active(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit is running."""
@@ -427,6 +461,8 @@ class SystemdDriver:
         be exempt, because a stop would then not propagate to the unit's helpers.
         """
         is_stop = method == "StopUnit"
+        primary_name = ""
+        order: dict[str, set[str]] = {}  # read only once: each property costs a connection, and systemd is busy
         while True:
             await asyncio.sleep(PENDING_POLL_S if is_stop else DEADLOCK_POLL_S)  # a shutdown waits once for each unit
             with contextlib.suppress(DBusError, OSError, EOFError):
@@ -434,20 +470,29 @@ class SystemdDriver:
                 if not any(name == HBCORED_UNIT and kind in ("stop", "restart") for _, name, kind, *_ in jobs):
                     continue
                 job_states = {name: state for _, name, _, state, *_ in jobs}
-                primary_name = await self._read_property(unit, "Id")  # jobs are not listed under an alias
+                primary_name = primary_name or await self._read_property(unit, "Id")  # no job is listed under an alias
                 if job_states.get(primary_name) == "waiting":
-                    helpers = await self._list_helpers(primary_name) if is_stop else set()
-                    await self._exempt_next_jobs(method, primary_name, helpers, job_states)
+                    if is_stop and not order:
+                        order = await self._read_stop_order(primary_name)
+                    await self._exempt_next_jobs(method, primary_name, order, job_states)
 
-    async def _exempt_next_jobs(self, method: str, unit: str, helpers: set[str], job_states: dict[str, str]) -> bool:
+    async def _read_stop_order(self, unit: str) -> dict[str, set[str]]:
+        """Return, for the unit and each of its helpers, the helpers that stop before it."""
+        helpers = await self._list_helpers(unit)
+        return {name: helpers.intersection(await self._read_property(name, "Before")) for name in (unit, *helpers)}
+
+    async def _exempt_next_jobs(
+        self, method: str, unit: str, order: dict[str, set[str]], job_states: dict[str, str]
+    ) -> bool:
         """Exempt the jobs of the helpers that stop before the unit, or its own job once those have ended.
 
         Return True if any of these jobs remains. systemd cannot keep this order, because nothing waits for an exempt
         job, and a helper could then outlive the group's file system.
         """
         is_blocked = False
-        for helper in helpers.intersection(await self._read_property(unit, "Before")):
-            is_blocked |= await self._exempt_next_jobs(method, helper, helpers - {helper}, job_states)
+        others = {name: earlier for name, earlier in order.items() if name != unit}  # so that a cycle ends
+        for helper in order.get(unit, set()).intersection(others):
+            is_blocked |= await self._exempt_next_jobs(method, helper, others, job_states)
         if not is_blocked and job_states.get(unit) == "waiting":
             await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, "ignore-dependencies"])
         return is_blocked or unit in job_states

@@ -10,10 +10,12 @@ from pathlib import Path
 import pytest
 from dbus_fast import Variant
 
+from hbcore.agents import systemd
 from hbcore.agents.lookup import DROP_IN_NAME
 from hbcore.agents.systemd import MANAGER_PATH, SystemdDriver
 from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, FakeSystemd, address, there, units
+from tests.support.wait import async_until
 
 __all__ = ["address", "there", "units"]  # fixtures
 
@@ -179,6 +181,55 @@ async def test_overdue_stop_kills_any_service_but_a_oneshot(
     async with units.kill_after(UNIT, delay_s):
         await units.run(UNIT, "stop", 0.5)
     assert (f"KillUnit {UNIT} all 9" in there.calls) is is_killed
+
+
+@pytest.mark.parametrize(
+    ("sub_state", "change", "is_killed"),
+    [
+        ("stop-sigterm", {}, True),
+        ("stop-post", {}, False),
+        ("stop-sigterm", {"TimeoutStopUSec": Variant("t", 900 * 10**6)}, False),
+        ("stop-sigterm", {"SendSIGKILL": Variant("b", False)}, False),
+        ("stop-sigterm", {"ExecMainExitTimestampMonotonic": Variant("t", 0)}, False),
+        ("stop-sigterm", {"Result": Variant("s", "success")}, False),
+    ],
+)
+async def test_remnants_of_a_crash_are_killed_only_if_systemd_would_wait_forever(
+    units: SystemdDriver,
+    there: FakeSystemd,
+    monkeypatch: pytest.MonkeyPatch,
+    sub_state: str,
+    change: dict[str, Variant],
+    is_killed: bool,
+) -> None:
+    monkeypatch.setattr(systemd, "CRASH_GRACE_S", 0)
+    monkeypatch.setattr(systemd, "KILL_REPEAT_S", 0)
+    there.properties[UNIT, "SubState"] = Variant("s", sub_state)
+    there.service |= {"TimeoutStopUSec": Variant("t", 2**64 - 1), "SendSIGKILL": Variant("b", True), **change}
+    async with units.kill_crash_remnants(UNIT):
+        await async_until(lambda: sum(call.endswith(" SubState") for call in there.calls) >= 2)
+    assert (f"KillUnit {UNIT} all 9" in there.calls) is is_killed
+
+
+async def test_stop_during_hbcoreds_stop_reads_the_helpers_once_and_keeps_their_order(
+    units: SystemdDriver, there: FakeSystemd
+) -> None:
+    helper = "backup.service"
+    for unit in (UNIT, helper):
+        for name in (*systemd.STOP_DEPENDENCIES, "Before"):
+            is_linked = unit == UNIT and name in ("BoundBy", "Before")
+            there.properties[unit, name] = Variant("as", [helper] * is_linked)
+    there.properties[UNIT, "Id"] = Variant("s", UNIT)
+    there.job_result = ""
+    there.jobs = [(name, "stop", "waiting") for name in (helper, UNIT)] + [("hbcored.service", "stop", "running")]
+    stop = asyncio.create_task(units.run(UNIT, "stop", 120))
+    await async_until(lambda: there.calls.count(f"StopUnit {helper} ignore-dependencies") >= 3)
+    assert f"StopUnit {UNIT} ignore-dependencies" not in there.calls
+    del there.jobs[0]
+    await async_until(lambda: f"StopUnit {UNIT} ignore-dependencies" in there.calls)
+    there.finish_job(f"{MANAGER_PATH}/job/1", "done")
+    assert (await stop)[0] is OperationOutcome.OK
+    assert sum(call.endswith(" BoundBy") for call in there.calls) == 2
 
 
 async def test_units_that_start_together_share_reloads(units: SystemdDriver, there: FakeSystemd) -> None:

@@ -31,6 +31,8 @@ class FakeSystemd:
         queued_job: The ID of a job that waits to run on the unit, or 0.
         processes: The PIDs that GetUnitProcesses reports.
         service: The properties of the Service interface.
+        properties: Properties of the Unit interface by (unit, name), for a test that tells units apart.
+        jobs: The (unit, type, state) of each job that ListJobs reports.
         calls: The method calls received, each as its name and arguments separated by spaces.
     """
 
@@ -52,6 +54,8 @@ class FakeSystemd:
             "ExecMainStartTimestampMonotonic": Variant("t", 1),
             "ExecMainExitTimestampMonotonic": Variant("t", 2),
         }
+        self.properties: dict[tuple[str, str], Variant] = {}
+        self.jobs: list[tuple[str, str, str]] = []
         self.calls: list[str] = []
         self._job_count = 0
 
@@ -74,7 +78,11 @@ class FakeSystemd:
             case "StartUnit" | "StopUnit":
                 return self._start_job(message, "active" if name == "StartUnit" else "inactive")
             case "LoadUnit":
-                return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/apache2"])
+                return Message.new_method_return(
+                    message, "o", [f"{MANAGER_PATH}/unit/{message.body[0].encode().hex()}"]
+                )
+            case "Get" if (key := (_get_unit(message), message.body[1])) in self.properties:
+                return Message.new_method_return(message, "v", [self.properties[key]])
             case "Get" if message.body[1] == "Job":
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.queued_job, "/"])])
             case "Get" if message.body[1] == "StateChangeTimestampMonotonic":
@@ -87,7 +95,7 @@ class FakeSystemd:
                 processes = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
                 return Message.new_method_return(message, "a(sus)", [processes])
             case "ListJobs":
-                return Message.new_method_return(message, "a(usssoo)", [[]])
+                return Message.new_method_return(message, "a(usssoo)", [[[1, *job, "/", "/"] for job in self.jobs]])
             case "Reload" if self.refuses_reload:
                 return Message.new_error(message, f"{SYSTEMD_NAME}.DiskFull", "Refusing to reload")
             case "Reload" | "KillUnit":
@@ -116,6 +124,10 @@ class FakeSystemd:
         """Close all connections, as `systemctl daemon-reexec` does."""
         for client in self._clients:
             client.close()
+
+
+def _get_unit(message: Message) -> str:
+    return bytes.fromhex(str(message.path).rpartition("/")[2]).decode()
 
 
 def job_removed_signal(job: str, result: str) -> Message:
