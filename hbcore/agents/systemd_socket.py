@@ -63,8 +63,16 @@ class SystemdConnection:
         return self._job_results[job]
 
     async def _receive(self) -> Message:
-        message = await read_message(self._reader)
-        if message.member == "JobRemoved":  # a private connection gets all signals without subscribing
+        """Return the next reply or JobRemoved signal.
+
+        A private connection gets the signals of all units without subscribing. If each of N concurrent operations
+        decoded them, the work would grow with the square of N, so the others are discarded as bytes.
+        """
+        data = await _read_bytes(self._reader)
+        while data[1] == MessageType.SIGNAL.value and b"JobRemoved" not in data:
+            data = await _read_bytes(self._reader)
+        message = _decode(data)
+        if message.member == "JobRemoved":
             _, job, _, result = message.body
             self._job_results[job] = result
         return message
@@ -97,10 +105,17 @@ async def _run_once(path: Path, request: Callable[[SystemdConnection], Awaitable
 
 async def read_message(reader: asyncio.StreamReader) -> Message:
     """Read one message (D-Bus specification, "Message Format"). Raises EOFError if the stream ends."""
+    return _decode(await _read_bytes(reader))
+
+
+async def _read_bytes(reader: asyncio.StreamReader) -> bytes:
     header = await reader.readexactly(_HEADER.size)
     body_bytes, field_bytes = _HEADER.unpack(header)
     padding_bytes = -field_bytes % 8
-    data = header + await reader.readexactly(field_bytes + padding_bytes + body_bytes)
+    return header + await reader.readexactly(field_bytes + padding_bytes + body_bytes)
+
+
+def _decode(data: bytes) -> Message:
     message = Unmarshaller(io.BufferedRWPair(io.BytesIO(data), io.BytesIO())).unmarshall()
     assert message is not None, "the whole message has been read"
     return message

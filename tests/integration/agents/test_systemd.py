@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
-from dbus_fast import Variant
+from dbus_fast import Message, Variant
 
 from hbcore.agents import systemd
 from hbcore.agents.lookup import DROP_IN_NAME
@@ -58,6 +58,16 @@ async def test_stop_time_is_what_remains_of_the_units_timeout(
     there.state, there.state_changed_us = state, int((time.monotonic() - 5) * 1e6)
     there.service["TimeoutStopUSec"] = Variant("t", limit_us)
     assert await units.read_stop_time(UNIT) == pytest.approx(seconds, abs=3)
+
+
+async def test_signals_about_other_units_are_not_decoded(units: SystemdDriver, there: FakeSystemd) -> None:
+    there.job_result = ""
+    start = asyncio.create_task(units.run(UNIT, "start", 120))
+    await there.job_started.wait()
+    signal = Message.new_signal(MANAGER_PATH, "org.freedesktop.DBus.Properties", "PropertiesChanged", "s", ["other"])
+    there.broadcast(bytes(signal._marshall(False)).replace(b"other", b"\xff" * 5))  # invalid UTF-8
+    there.finish_job(f"{MANAGER_PATH}/job/1", "done")
+    assert (await start)[0] is OperationOutcome.OK
 
 
 async def test_result_of_another_job_is_ignored(units: SystemdDriver, there: FakeSystemd) -> None:

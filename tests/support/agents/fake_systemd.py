@@ -120,6 +120,11 @@ class FakeSystemd:
         for client in self._clients:
             write_message(client, job_removed_signal(job, result))
 
+    def broadcast(self, data: bytes) -> None:
+        """Send an encoded message to all clients."""
+        for client in self._clients:
+            client.write(data)
+
     def reexecute(self) -> None:
         """Close all connections, as `systemctl daemon-reexec` does."""
         for client in self._clients:
