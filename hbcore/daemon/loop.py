@@ -517,6 +517,7 @@ class DaemonLoop:
         for coroutine in (
             self._interfaces.watch(),
             self._interfaces.run_scheduled_refreshes(),
+            self._interfaces.watch_generated_units(),
             self._load_past_events(),
             self._run_housekeeping(),
             self._release_unused_units(),

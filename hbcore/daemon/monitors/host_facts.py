@@ -14,10 +14,11 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.agents.lookup import MissingAgent, find_agent
+from hbcore.agents.lookup import find_agent
 from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
 from hbcore.config.storage_fencing import list_disks
 from hbcore.daemon.agent_paths import build_agent_paths
+from hbcore.daemon.monitors.generated_units import GeneratedUnits
 from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SBD_STOPPED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
@@ -59,6 +60,7 @@ def gather(
     held_groups: Collection[str] = (),
     unlisted_groups: Collection[str] = (),
     awaited_disks: Collection[str] = (),
+    generated_units: GeneratedUnits | None = None,
 ) -> HostNetworkFacts:
     """Derive the facts about all groups from a snapshot of the host's interfaces.
 
@@ -75,13 +77,16 @@ def gather(
         held_groups: See `ConfigFollower.held_groups`.
         unlisted_groups: The groups with a disk that a storage fence device omits.
         awaited_disks: See `ScsiKeyMonitor.awaited_disks`.
+        generated_units: What earlier inspections have found out about generated units.
     """
+    generated_units = generated_units or GeneratedUnits()
     groups = []
     placements = []
     local_ips: dict[str, tuple[str, ...]] = {}
     gateway = functools.cache(vip.find_default_gateway)  # one lookup per interface, however many groups use it
     for group in definitions:
-        environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
+        file_problems = _check_files(group, config_dir, generated_units)
+        environment, group_placements = _inspect_group(config, group, host, file_problems, local_ips, gateway)
         is_locked = (disk_locked and group.exclusive) or (lacks_key and _may_use_shared_disk(group))
         is_locked |= any(disk in awaited_disks for resource in group.resources for disk in list_disks(resource))
         if group.name in unlisted_groups:
@@ -135,7 +140,7 @@ def _inspect_group(
     config: ClusterConfig,
     group: GroupDef,
     host: InterfaceTable,
-    config_dir: Path,
+    file_problems: list[str],
     local_ips: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
 ) -> tuple[GroupEnvironment, list[VipPlacement]]:
@@ -152,7 +157,7 @@ def _inspect_group(
                 problems.append("address-ipv6-off")
         else:
             problems.append(placement.code)
-    problems += _check_files(group, config_dir)
+    problems += file_problems
     problem = problems[0] if problems else ""
 
     if placements:
@@ -184,10 +189,10 @@ def _inspect_group(
     return environment, placements
 
 
-def _check_files(group: GroupDef, config_dir: Path) -> list[str]:
+def _check_files(group: GroupDef, config_dir: Path, generated_units: GeneratedUnits) -> list[str]:
     """Return a problem code for each missing agent of the group, and one if a secret file is unreadable."""
     agents = (find_agent(item, build_agent_paths(config_dir)) for item in group.resources if item.address is None)
-    problems = [SCRIPT_MISSING for agent in agents if isinstance(agent, MissingAgent)]
+    problems = [SCRIPT_MISSING for agent in agents if generated_units.check_missing(agent)]
     try:
         for path in group.secret_files:
             read_secret(config_dir / path)

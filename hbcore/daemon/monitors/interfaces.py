@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.monitors import host_facts
+from hbcore.daemon.monitors.generated_units import GeneratedUnits
 from hbcore.daemon.monitors.ping_targets import PingTargetMemory
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -77,6 +78,7 @@ class InterfaceMonitor:
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
         self._sbd = SbdProcess()
+        self._generated_units = GeneratedUnits()
         self._config_dir = config_dir
         self._assignment = assignment
         self._engine = engine
@@ -136,6 +138,7 @@ class InterfaceMonitor:
             held_groups=self._get_held_groups(),
             unlisted_groups=self._get_unlisted_groups(),
             awaited_disks=self._get_awaited_disks(),
+            generated_units=self._generated_units,
         )
         event = replace(facts.event, groups=self._ping_targets.complete(config, definitions, facts.event.groups))
         self.local_ips = facts.local_ips
@@ -216,6 +219,10 @@ class InterfaceMonitor:
             self._refresh_due.clear()
             self._refresh_timer = None
             await self.refresh()
+
+    async def watch_generated_units(self) -> None:
+        """Refresh when systemd confirms that a generated unit is gone, until canceled."""
+        await self._generated_units.watch(self._schedule_refresh)
 
     async def _report_removed(self, ips: Mapping[str, str]) -> None:
         """Tell the engine which of `ips` are no longer on this host. `ips` maps each to its interface, or to ""."""
