@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
@@ -29,6 +30,7 @@ from hbcore.engine.policy import replication
 from hbcore.engine.policy.replication_rules import is_promotion_valid
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
+from hbcore.host.procfs import list_processes, read_text
 from hbcore.model.config import DRBD_AGENT, SECOND
 from hbcore.model.effects import LogCallback, OutdateReplica
 from hbcore.model.events import EngineStep, ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged, Tick
@@ -293,6 +295,8 @@ class DrbdDriver:
         was_missing = False
         while (found := replication.find_replica(self._state, name)) is not None and found[1].reported.suspended:
             is_missing = replication.lacks_handler(self._state, name)
+            # On an overloaded node, a handler may still be starting. Another call would void the proof that it gets.
+            is_missing = is_missing and not await asyncio.to_thread(_has_handler_process, name)
             if is_missing and was_missing:
                 is_missing = False
                 if (await monitor.read()).connection == "WFConnection" and replication.lacks_handler(self._state, name):
@@ -336,6 +340,22 @@ class DrbdDriver:
                     await self._stepped.wait()
                 return ExclusionResult.REFUSED
         return None
+
+
+def _has_handler_process(name: str) -> bool:
+    """True if a process of root is the resource's fence-peer handler, or the `drbdadm` that is about to start it."""
+    for pid, _ in list_processes():
+        process = Path(f"/proc/{pid}")
+        arguments = read_text(process / "cmdline").split("\0")
+        if "fence-peer" not in arguments:
+            continue
+        # The kernel passes drbdadm the resource or the minor number, and drbdadm names the resource for the handler.
+        is_named = name in arguments or any(argument.startswith("minor-") for argument in arguments)
+        if is_named or f"DRBD_RESOURCE={name}" in read_text(process / "environ").split("\0"):
+            with contextlib.suppress(OSError):
+                if process.stat().st_uid == os.geteuid():  # any user can choose such arguments
+                    return True
+    return False
 
 
 async def _run_until(event: asyncio.Event, *functions: Callable[[], Coroutine[Any, Any, None]]) -> None:

@@ -24,6 +24,8 @@ from hbcore.drbd import tools
 from hbcore.drbd.config import ConfigReport
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.groups.replicas import Replica
+from hbcore.engine.policy import replication
+from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.messages.coded_text import ref_of
 from hbcore.model.config import Resource
@@ -339,6 +341,34 @@ async def test_handler_that_has_exited_is_called_again(host: Host, monkeypatch: 
     host.replica.request = None  # it has expired
     await async_until(lambda: len(host.drbd.commands) == 2)
     assert host.drbd.commands == ["disconnect r0", "connect r0"]
+
+
+async def test_handler_that_is_still_starting_is_not_called_again(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def examine(name: str) -> ConfigReport:
+        return ConfigReport(readable=True)
+
+    def lacks_handler(state: EngineState, name: str) -> bool:
+        answers.append(original(state, name))
+        return answers[-1]
+
+    answers: list[bool] = []
+    original = replication.lacks_handler
+    monkeypatch.setattr(replication, "lacks_handler", lacks_handler)
+    monkeypatch.setattr(monitor_module, "examine_resource", examine)
+    monkeypatch.setattr(driver_module, "HANDLER_START_S", 0.01)
+    host.drbd.become("suspended")
+    host.edit_state("StandAlone", "Connecting")
+    host.drbd.on(connect="become peer-outdated")
+    handler = await asyncio.create_subprocess_exec(
+        "/bin/sh", "-c", "read line", "drbd", "fence-peer", env={"DRBD_RESOURCE": "r0"}, stdin=asyncio.subprocess.PIPE
+    )
+    try:
+        await host.watch()
+        await async_until(lambda: answers.count(True) >= 6 or bool(host.drbd.commands))
+        assert not host.drbd.commands
+    finally:
+        await handler.communicate(b"\n")
+    await async_until(lambda: len(host.drbd.commands) == 2)
 
 
 async def test_error_in_the_configuration_hides_no_suspension_and_prevents_no_demotion(host: Host) -> None:
