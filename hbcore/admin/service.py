@@ -211,8 +211,11 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     try:
         earlier_successors = _list_successors(instance_lock.find_holder(runtime))
         old_pid, new_pid = _replace_holder(runtime, signum)
+        # A reload that begins after that listing absorbs the request too. Its successor becomes the unit's main
+        # process, which systemd would stop next.
+        is_absorbed = by_systemd and f"{instance_lock.PLAIN_RELOAD_ENV}=1" in _read_environment(new_pid)
         has_own_successor = bool(new_pid) and new_pid not in earlier_successors
-        if earlier_successors and not has_own_successor:
+        if is_absorbed or (earlier_successors and not has_own_successor):
             _wait_for_daemon(runtime)  # pulse ignores SIGUSR1 until it has a daemon
             requested_at = time.time()  # so that the earlier reload's failure is not given as the reason
             _, new_pid = _replace_holder(runtime, signum)
@@ -291,9 +294,12 @@ def _list_successors(pid: int) -> list[int]:
 
 def _is_successor(pid: int) -> bool:
     """True if a hot restart started this hbcored, rather than a cold start or the recovery from a crash."""
-    # hbcored removes the variable, but this file shows the initial environment (proc_pid_environ(5)).
-    variables = _read_proc_file(f"/proc/{pid}/environ").split("\0")
-    return any(variable.startswith(f"{instance_lock.SUCCESSOR_FD_ENV}=") for variable in variables)
+    return any(variable.startswith(f"{instance_lock.SUCCESSOR_FD_ENV}=") for variable in _read_environment(pid))
+
+
+def _read_environment(pid: int) -> list[str]:
+    """Return a process's initial environment, including what it has removed since (proc_pid_environ(5))."""
+    return _read_proc_file(f"/proc/{pid}/environ").split("\0")
 
 
 def _read_proc_file(path: str) -> str:

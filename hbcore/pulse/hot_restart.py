@@ -42,6 +42,7 @@ class HotRestart:
         os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.cli.hbcored", *arguments)
         environment = {**os.environ, instance_lock.SUCCESSOR_FD_ENV: str(child_sock.fileno())}
+        environment[instance_lock.PLAIN_RELOAD_ENV] = "0" if managed else "1"
         try:
             self.pid = spawn(argv, environment)
         finally:

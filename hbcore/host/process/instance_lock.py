@@ -23,6 +23,7 @@ UNKNOWN_PID = -1
 RESUME_ENV_VAR = "HBCORE_RESUME"
 # Set by a pulse that starts its successor. Holds the descriptor of the successor's socket to that pulse.
 SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"
+PLAIN_RELOAD_ENV = "HBCORE_PLAIN_RELOAD"  # "1" in a successor that is no part of a restart of the systemd unit
 
 
 def acquire(directory: Path) -> int:
