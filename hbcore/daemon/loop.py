@@ -825,6 +825,7 @@ class DaemonLoop:
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
         self._timer = self._loop.call_later(delay, self._tick)
         self._follower.observe(clock.now_ns())
+        self._split_brains.inspect_frozen_groups(self._engine.state, clock.now_ns())
         self._publish()
 
     def _begin_shutdown(self, clean: bool) -> None:

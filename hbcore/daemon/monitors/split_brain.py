@@ -69,6 +69,7 @@ class SplitBrainMonitor:
         records = stored or _Records()
         self.unacknowledged = records.unacknowledged
         self._acknowledged_at = records.acknowledged_at
+        self._frozen_copies: set[tuple[str, str]] = set()  # (group, peer), as of the last `inspect_frozen_groups`
 
     def observe(self, event: ClusterEvent, state: EngineState) -> None:
         """Process a new event of any node."""
@@ -89,16 +90,33 @@ class SplitBrainMonitor:
         elif is_local and event.code in ("yielded", "both-hold"):
             peer = get_argument(event.coded, "peer") or ""
             if _has_run_twice(state, event.subject, peer, has_yielded=event.code == "yielded"):
-                args = (("group", event.subject), ("nodes", ", ".join(sorted((event.node, peer)))))
-                alarm = LogEvent(SPLIT_BRAIN_CODE, args, "error", "failure", event.subject)
-                nodes = [
-                    node for node in (event.node, peer) if state.is_lockout_proof(node, state.groups[event.subject])
-                ]
-                match [device for device in state.config.fencing if device.node in nodes and device.is_storage_fence]:
-                    case [first, second]:
-                        self._spawn(self._log_unless_locked_out(alarm, first, second))
-                    case _:
-                        self._log(alarm)
+                self._report(state, event.subject, peer)
+
+    def inspect_frozen_groups(self, state: EngineState, now_ns: int) -> None:
+        """Report each group in maintenance that the cluster has started both here and on a peer. Call after each step.
+
+        A frozen group has no owner, so no node contests it, and `observe` would get no event.
+        """
+        copies = {
+            (group.name, name)
+            for group in state.groups.values()
+            if group.frozen and group.lifecycle.run_state in ACTIVE_STATES
+            for name, peer in state.peers.items()
+            if peer.is_in_contact(now_ns) and _has_run_twice(state, group.name, name, has_yielded=False)
+        }
+        found, self._frozen_copies = copies - self._frozen_copies, copies
+        for group, peer in sorted(found):
+            self._report(state, group, peer)
+
+    def _report(self, state: EngineState, group: str, peer: str) -> None:
+        both = sorted((state.node_name, peer))
+        alarm = LogEvent(SPLIT_BRAIN_CODE, (("group", group), ("nodes", ", ".join(both))), "error", "failure", group)
+        nodes = [node for node in both if state.is_lockout_proof(node, state.groups[group])]
+        match [device for device in state.config.fencing if device.node in nodes and device.is_storage_fence]:
+            case [first, second]:
+                self._spawn(self._log_unless_locked_out(alarm, first, second))
+            case _:
+                self._log(alarm)
 
     async def _log_unless_locked_out(self, alarm: LogEvent, first: FenceDevice, second: FenceDevice) -> None:
         for _ in range(DISK_ATTEMPTS):

@@ -18,6 +18,7 @@ from hbcore.host.storage import scsi_reservations
 from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.effects import LogEvent
+from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running
 from tests.support.engine.single_node import SingleNode
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_storage_fencing
@@ -85,6 +86,40 @@ def test_node_that_yields_raises_the_alarm_unless_the_disk_shows_its_lockout(
     logged: list[LogEvent] = []
     SplitBrainMonitor(tmp_path, logged.append, asyncio.run).observe(event(90, "node1", "yielded"), engine.state)
     assert [entry.code for entry in logged] == [SPLIT_BRAIN_CODE] * is_raised
+
+
+def list_alarms_in_maintenance(sim: MajoritySim, state_dir: Path) -> list[dict[str, str]]:
+    """Let node2 inspect its frozen groups for two seconds, and return the arguments of its alarms."""
+    logged: list[LogEvent] = []
+    monitor = SplitBrainMonitor(state_dir, logged.append, asyncio.run)
+    node = sim.node(2)
+    for _ in range(40):
+        sim.world.run(0.05)
+        assert node.engine is not None
+        monitor.inspect_frozen_groups(node.engine.state, node.now)
+    assert nodes_running(sim) == ["node1", "node2"] and node.engine and node.engine.state.groups[GROUP].frozen
+    return [dict(entry.args) for entry in logged if entry.code == SPLIT_BRAIN_CODE]
+
+
+def test_split_brain_whose_nodes_meet_in_maintenance_raises_the_alarm_once(tmp_path: Path) -> None:
+    sim = MajoritySim(database_config(2))
+    sim.world.network.interface_faults[0, "eth0"] = "silent"
+    sim.world.run(2)
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(3)
+    assert sim.node(2).run_command("maintenance-on", "", GROUP) == ""
+    sim.world.run(2)
+    sim.world.network.heal()
+    assert list_alarms_in_maintenance(sim, tmp_path) == [{"group": GROUP, "nodes": "node1, node2"}]
+
+
+def test_copy_that_is_started_by_hand_in_maintenance_is_no_split_brain(tmp_path: Path) -> None:
+    sim = MajoritySim(database_config(2))
+    assert sim.node(1).run_command("maintenance-on", "", GROUP) == ""
+    sim.run(2)
+    sim.node(2).kernel.services.add(DB)
+    sim.world.run(6)
+    assert list_alarms_in_maintenance(sim, tmp_path) == []
 
 
 INTACT = split_brain.STORE.encode(split_brain.STORE.type({GROUP: ClusterEvent(id=1, at=1, node="", code="", text="")}))
