@@ -219,7 +219,7 @@ class ResourceRunner:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
             or kill). That of a status is a result of `exit_status.classify_status`, NOT_INSTALLED (the agent is
             missing) or one of `_probe_without_secrets`. LATE means that `not_after_ns` had passed and nothing was run.
-            The start of a DRBD resource gives NOT_READY if its replica must not be promoted.
+            A start gives NOT_INSTALLED too, and NOT_READY if it must not promote a DRBD replica.
 
             Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
             FAILED, and the other operations UNKNOWN.
@@ -502,7 +502,7 @@ class ResourceRunner:
                 return stopped, None
             if balancer_result := await self._run_director_without_file(agent, operation, timeout_s):
                 return balancer_result, None
-            outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
+            outcome = error_outcome if operation == "stop" else OperationOutcome.NOT_INSTALLED
             return (outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_s), None

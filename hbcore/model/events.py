@@ -33,7 +33,7 @@ class OperationOutcome(StrEnum):
     REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
     LATE = "late"  # not run: `not_after_ns` had passed
     NOT_READY = "unready"  # not run: this host lacks a required device, subnet or secret, or a current replica
-    NOT_INSTALLED = "not-installed"  # status: this host lacks the agent, or a secret that it needs
+    NOT_INSTALLED = "not-installed"  # status or start: this host lacks the agent, or a secret for a status
 
 
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)

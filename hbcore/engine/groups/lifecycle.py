@@ -402,6 +402,10 @@ class GroupLifecycle:
         return is_pending or not self.has_started
 
     @property
+    def _is_starting_service(self) -> bool:
+        return any(entry.state is ResourcePhase.STARTING and entry.resource.is_service for entry in self.resources)
+
+    @property
     def _is_incomplete(self) -> bool:
         return any(entry.is_start_unconfirmed or entry.deferral for entry in self.resources)
 
@@ -516,11 +520,10 @@ class GroupLifecycle:
         """
         missing = [entry for entry in self._startable if entry.resource.is_service and not entry.is_started]
         for position, entry in enumerate(missing):
-            entry.next_monitor_ns = 0
             can_be_probed = entry.resource.policy.has_status and not entry.is_used_by_other_group
             needs_probe = position > 0 or entry.finding is MonitorFinding.NOT_STOPPED
-            if self.exclusive and needs_probe and can_be_probed and entry.state is ResourcePhase.STOPPED:
-                entry.next_monitor_ns = now_ns
+            is_due = self.exclusive and needs_probe and can_be_probed and entry.state is ResourcePhase.STOPPED
+            entry.next_monitor_ns = now_ns if is_due else 0
 
     @property
     def _stopped_resources(self) -> list[ResourceState]:
@@ -603,6 +606,8 @@ class GroupLifecycle:
             entry.op = entry.next_monitor_ns = 0
             if entry.is_started:
                 entry.record = RecordStage.STARTED
+            elif entry.state is ResourcePhase.FAILED:  # such as a backup in place of the disk, which keeps its writes
+                self._warn("probe-failed", entry)
         self.opened_ns = now_ns
         self.enter_phase(GroupPhase.FOUND, now_ns)
 
@@ -819,7 +824,15 @@ class GroupLifecycle:
             self._finish_start(now_ns)
             return []
         if self.busy:
-            return []
+            # A service starts only after all that precedes it, so an address that is due has been lost since. The
+            # service may need it, and may take an hour to start.
+            lost = [
+                entry
+                for entry in due
+                if self._is_starting_service and entry.resource.address
+                if entry.state is ResourcePhase.STOPPED and not entry.op
+            ]
+            return [self._start(entry, now_ns, next_op + offset, not_after_ns) for offset, entry in enumerate(lost)]
         # Clients must not reach a database that runs on the wrong disk, so this also precedes an address.
         if rechecks := self._next_monitors(self._stopped_resources, now_ns, next_op):
             return rechecks
@@ -921,8 +934,8 @@ class GroupLifecycle:
             entry
             for entry in self.resources
             if entry.resource.agent == "address" and entry.state is not ResourcePhase.STOPPED
+            if not entry.op and now_ns >= entry.retry_ns
         ]
-        due = [entry for entry in due if not entry.op and now_ns >= entry.retry_ns]
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
     def _stop_next_batch(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
@@ -1127,7 +1140,9 @@ class GroupLifecycle:
         if entry.needs_restore or (entry.is_being_restored and event.outcome is OperationOutcome.LATE):
             entry.repeat_restore(now_ns)
             return
-        if event.outcome in (OperationOutcome.LATE, OperationOutcome.NOT_READY):
+        if event.outcome in (OperationOutcome.LATE, OperationOutcome.NOT_READY) or (
+            event.outcome is OperationOutcome.NOT_INSTALLED and not entry.resource.is_notifier
+        ):
             self._start_skipped(now_ns, entry, event.outcome)
             return
         entry.start_evidence = None
@@ -1145,9 +1160,10 @@ class GroupLifecycle:
     def _start_skipped(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
         """Handle a start that was not run, which is no failure.
 
-        If it missed its deadline, the policy decides again with current information. Otherwise a device disappeared, or
-        a replica became ineligible, after the start was decided. An exclusive group that was only restoring an address
-        is left to the next inspection of the host, because the network may be back in a moment.
+        If it missed its deadline, the policy decides again with current information. Otherwise a device or the agent
+        disappeared, or a replica became ineligible, after the start was decided. The resource needs no stop, which
+        would fail without the agent and block the group. An exclusive group that was only restoring an address is left
+        to the next inspection of the host, because the network may be back in a moment.
         """
         entry.record = entry.record_before_start
         if entry.start_evidence is StartEvidence.PRESUMED:
@@ -1156,9 +1172,10 @@ class GroupLifecycle:
             entry.mark_stopped(now_ns)
         else:
             entry.set_state(ResourcePhase.FAILED, now_ns)
-        may_wait = self.exclusive and self.has_started and entry.resource.address is not None
-        if outcome is OperationOutcome.NOT_READY and self.phase is GroupPhase.STARTING and not may_wait:
+        may_wait = self.exclusive and (self.has_started or self._is_starting_service) and entry.resource.address
+        if outcome is not OperationOutcome.LATE and self.phase is GroupPhase.STARTING and not may_wait:
             code = "start-replica-refused" if entry.resource.drbd_resource else "start-not-ready"
+            code = SCRIPT_MISSING if outcome is OperationOutcome.NOT_INSTALLED else code
             self.begin_stop(now_ns, AfterStop.RELEASE, code, resource=entry.resource.name)
 
     def _fail_start(self, now_ns: int, entry: ResourceState) -> None:

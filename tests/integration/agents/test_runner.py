@@ -128,10 +128,10 @@ async def test_password_in_script_output_is_redacted(place: RunnerSandbox) -> No
     assert "no access with password=****" in result.detail and output.text == "no access with password=****"
 
 
-async def test_missing_script_has_a_distinct_outcome_for_each_operation(place: RunnerSandbox) -> None:
+async def test_missing_script_is_reported_but_proves_no_stop(place: RunnerSandbox) -> None:
     missing = Resource("httpd", "script", "httpd")
     outcomes = [(await place.runner.run(1, missing, op, TIMEOUT_NS)).outcome for op in ("start", "stop", "status")]
-    assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
+    assert outcomes == [OperationOutcome.NOT_INSTALLED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
 
 
 async def test_script_on_a_failed_disk_is_not_taken_for_a_missing_one(place: RunnerSandbox) -> None:

@@ -74,7 +74,7 @@ STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
-    "start": OperationOutcome.FAILED,
+    "start": OperationOutcome.NOT_INSTALLED,
     "stop": OperationOutcome.UNKNOWN,
     "status": OperationOutcome.NOT_INSTALLED,
 }
