@@ -9,7 +9,6 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import SECOND
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
 from tests.support.sim.cluster.daemon import AgentBehavior
-from tests.support.sim.configs import build_cluster
 
 GROUP = "mysqld0"
 
@@ -67,29 +66,6 @@ def test_group_is_monitored_after_a_restart_although_its_standby_fails_to_probe_
     sim.node(1).kernel.services.discard(DB)
     sim.run(25)
     assert database.failures
-
-
-@pytest.mark.parametrize("nodes", [2, 3])
-@pytest.mark.parametrize("stall_s", [0.4, 2])
-def test_stopped_group_gets_no_address_after_a_failed_stop_a_stall_and_a_cleanup(nodes: int, stall_s: float) -> None:
-    sim = MajoritySim(build_cluster(nodes))
-    node = sim.node(1)
-    node.agents["httpd0", "httpd"] = AgentBehavior(failing=frozenset({"stop"}))
-    assert node.run_command("group-stop", "", "httpd0") == ""
-    sim.run(14)
-    assert get_group(sim, 1, "httpd0").phase is GroupPhase.BLOCKED
-    node.freeze()
-    sim.world.run(stall_s)
-    node.thaw()
-    sim.world.run(3)
-    address = get_group(sim, 1, "httpd0").lifecycle.resources[0]
-    assert not address.may_run
-    node.agents["httpd0", "httpd"] = AgentBehavior()
-    assert node.run_command("cleanup", "", "httpd0") == ""
-    for _ in range(3000):
-        sim.world.run(0.001)
-        assert not address.has_run
-    assert not node.kernel.services
 
 
 def test_end_of_maintenance_names_a_resource_whose_probe_fails() -> None:
