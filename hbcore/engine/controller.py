@@ -474,16 +474,19 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
     they had been found at startup. Any other group only loses the address, because its services may run twice.
 
     With two nodes, the probe waits until the peer is heard and holds the group, because a node without votes could
-    otherwise adopt the resources. An LVS director group is never probed for this reason, because its real servers
-    have the same addresses by design.
+    otherwise adopt the resources. A group that an operator has stopped need not wait, and no start will take its
+    address over, so even its owner removes the address. An LVS director group is never probed for this reason,
+    because its real servers have the same addresses by design.
     """
     if group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
-    elif group.phase is GroupPhase.IDLE and not group.is_owner:
-        inputs = None if state.uses_majority else decision_inputs(state, group, now_ns)
-        if inputs is None or (inputs.peer_heard and inputs.peer_holds):
+    elif group.phase is GroupPhase.IDLE and not (group.is_owner and state.is_enabled(group.name)):
+        is_held_by_others = not group.is_owner and (
+            state.uses_majority or ((inputs := decision_inputs(state, group, now_ns)).peer_heard and inputs.peer_holds)
+        )
+        if is_held_by_others or not state.is_enabled(group.name):
             group.stray_address = False
-            if group.exclusive:
+            if group.exclusive and is_held_by_others:
                 group.lifecycle.probe_again(now_ns)
             else:
                 group.lifecycle.probe_for_stray_addresses(now_ns)

@@ -8,6 +8,7 @@ from hbcore.model.config import SECOND
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.configs import build_cluster
 
 GROUP = "mysqld0"
 
@@ -57,3 +58,21 @@ def test_copy_is_stopped_once_the_owner_is_heard_again(play: MajoritySim) -> Non
     play.world.network.heal()
     play.world.run(3)
     assert nodes_running(play) == ["node1"]
+
+
+@pytest.mark.parametrize("exclusive_groups", [0, 1])
+def test_address_of_a_stopped_group_is_removed_from_its_last_owner(exclusive_groups: int) -> None:
+    config = build_cluster(2, exclusive_groups=exclusive_groups)
+    group = config.groups[0].name
+    play = MajoritySim(config)
+    owner = play.node(1)
+    assert owner.run_command("group-stop", group=group) == ""
+    play.run(2)
+    assert owner.daemon is not None
+    owner.kernel.addresses.update(play.world.ips[group])
+    owner.daemon.inspect_host()
+    play.world.run(2)
+    assert not owner.kernel.addresses
+    assert owner.run_command("group-start", group=group) == ""
+    play.world.run(3)
+    assert play.owners(group) == ["node1"]
