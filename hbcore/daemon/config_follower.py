@@ -336,6 +336,9 @@ class ConfigFollower:
         self._status.committed = 0 if self._head is None else self._head.number
         self._status.diverged = self._list_diverged_older_peers()
         self._status.failure = self._inspection.failure
+        self._status.lacks_source = (
+            not self._attempts and self._status.committed < self._state.config_sync.newest.number
+        )
         for step, attempt in self._attempts.items():
             if attempt.failure is not None and attempt.failure.code == DIVERGED_CODE:
                 self._status.diverged.append(step.node)

@@ -23,6 +23,8 @@ from hbcore.model.group_identity import resolve_identities
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
+# An outdated node takes nothing over. A fetch normally takes well under a second, so it is excused only briefly.
+FETCH_TIMEOUT_NS = 5 * SECOND
 FAULTY_STATES = (GroupRunState.FAILED, GroupRunState.BLOCKED)
 
 
@@ -169,6 +171,11 @@ class ProgressTracker(Struct):
         is_started = GroupRunState.STARTED in _collect_run_states(group, reports)
         return is_redefined and group.name in self._interrupted and not is_started
 
+    def is_overdue(self, state: EngineState, now_ns: int) -> bool:
+        """True if this node has lacked the newest version for FETCH_TIMEOUT_NS."""
+        since_ns = self._outdated_since_ns.get((state.node_name, state.config.version.number), now_ns)
+        return now_ns - since_ns >= FETCH_TIMEOUT_NS
+
     def excuses(self, group: str) -> bool:
         """True if the group is only being loaded, probed or started for the first time."""
         return self.current is not None and group in self.current.groups
@@ -195,6 +202,7 @@ class ConfigState(Struct):
         committed: The number of this node's newest stored version.
         diverged: The peers whose version has another number, and is neither an ancestor nor a descendant.
         failure: Why this node cannot commit or load a version.
+        lacks_source: No node from which this one could fetch the newest version is connected.
         edit_draft: As much of this node's edited files as can be parsed.
         edit_error: Their first error.
         ha_cf_error: See `SyncResult.ha_cf_error`.
@@ -206,6 +214,7 @@ class ConfigState(Struct):
     committed: int = 0
     diverged: list[str] = field(default_factory=list)
     failure: Message | None = None
+    lacks_source: bool = False
     edit_draft: ClusterConfig | None = None
     edit_error: Message | None = None
     ha_cf_error: Message | None = None
@@ -221,8 +230,12 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
     diverged = [peer.node for peer in nodes[1:] if peer.node in config.diverged or _conflicts(state, peer)]
     if diverged:
         alarm("alarm-config-diverged", ", ".join(diverged), node=local.node, peers=", ".join(diverged))
-    if config.failure is not None and not (is_applying and config.failure.code in RETRYABLE_ERRORS):
+    # A retry may succeed, but the owner can fail first. Heartbeats carry these alarms, so no node reports OK meanwhile.
+    is_harmless = is_applying and not state.is_outdated
+    if config.failure is not None and not (is_harmless and config.failure.code in RETRYABLE_ERRORS):
         alarm("config-sync-failed", local.node, node=local.node, error=config.failure.coded)
+    elif is_applying and state.is_outdated and (config.lacks_source or config.progress.is_overdue(state, now_ns)):
+        alarm("alarm-config-awaited", local.node, node=local.node, version=str(state.config_sync.newest.number))
     elif config.committed > local.version.number and not is_applying:
         alarm("alarm-config-unloaded", local.node, node=local.node, version=str(config.committed))
     if config.ha_cf_error is not None:

@@ -282,6 +282,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-config-lost":            AlarmKind("config", "warning", "host", LATER),
     "alarm-members-edited":         AlarmKind("config", "warning", "host", LATER),
     "alarm-config-unloaded":        AlarmKind("config", "warning", "host", LATER),
+    "alarm-config-awaited":         AlarmKind("config", "warning", "host", LATER),
     "config-sync-failed":           AlarmKind("config", "warning", "host", LATER),
     "alarm-config-invalid":         AlarmKind("config", "warning", "", LATER),
     "why-edited-here":              AlarmKind("config", "warning", "group", LATER),

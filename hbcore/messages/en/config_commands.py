@@ -262,5 +262,6 @@ MESSAGES: dict[str, str] = {
     "version-set-aside": "The newest configuration version, {path}, is damaged. It is kept, but not loaded.",
     "config-version-damaged": "the newest configuration version on {node}, {path}, is damaged. The node starts no "
     "group until a peer supplies that version, or you commit the files with `hbctl config apply --local --force`",
+    "alarm-config-awaited": "{node} takes over no group until it has loaded configuration version {version}",
     "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it",
 }

@@ -88,6 +88,7 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-config-diverged": "Run `hbctl config apply --force` on the node with the correct configuration",
     "remedy-alarm-config-lost": "Start a server that has version {newest}, or continue without its changes on another "
     "server: `hbctl config apply --local --force`",
+    "remedy-alarm-config-awaited": "If that lasts, check the management tunnel of {node}, and read `hbctl events`",
     "remedy-alarm-config-unloaded": "Find the cause in `hbctl events`",
     "remedy-alarm-config-invalid": "Correct the edited files on {node}, or run `hbctl config discard` there",
     "remedy-why-edited-here": "Run `hbctl config apply` on {node} while all nodes are online and up to date (or with "

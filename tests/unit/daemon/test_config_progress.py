@@ -11,11 +11,12 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
+from hbcore.api.errors import make_message
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
-from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
+from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, FETCH_TIMEOUT_NS, ProgressTracker
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import MS, ConfigVersion
 from hbcore.model.events import VersionDamaged
@@ -219,3 +220,20 @@ def test_owner_does_not_reconcile_with_the_predecessor_of_a_damaged_version(is_d
     node.engine.load_config(replace(node.config, version=FIRST, groups=()), node.now)
     node.run(200)
     assert group.lifecycle.fully_running is is_damaged
+
+
+@pytest.mark.parametrize("fault", ["no source", "failed fetch", "hung fetch"])
+def test_node_that_cannot_fetch_a_new_version_is_a_warning_on_every_node(tmp_path: Path, fault: str) -> None:
+    outdated = Observer()
+    assert not list_codes(outdated.hear(SECOND, differs=True))
+    if fault == "no source":
+        create_follower(outdated, tmp_path)._report_failures()
+    elif fault == "failed fetch":
+        outdated.inputs.config.failure = make_message("tunnel-full", node="node2")
+    status = outdated.hear(SECOND, differs=True, ms=FETCH_TIMEOUT_NS // MS if fault == "hung fetch" else 100)
+    assert status.applying is not None and evaluate_health(status).state == "warning"
+    flags = compute_alarm_flags(outdated.node.engine.state, outdated.inputs, outdated.node.now)
+    current = Observer()
+    current.node.engine.load_config(replace(current.node.config, version=SECOND), current.node.now)
+    assert not list_codes(current.hear(FIRST))
+    assert evaluate_health(current.hear(FIRST, flags=flags)).state == "warning"
