@@ -83,6 +83,14 @@ class FenceResult(Struct, frozen=True):
     is_wrong_machine: bool = False
 
 
+class _AgentFile(Struct, frozen=True):
+    """One version of a fence agent. The numbers are 0 while it is not installed."""
+
+    agent: str
+    inode: int = 0
+    changed_ns: int = 0
+
+
 class FenceEventSink(Protocol):
     """A callback that passes events to the engine."""
 
@@ -139,7 +147,7 @@ class Fencer:
         self._step = step
         self._spawn = spawn
         self._attempts: dict[str, _Attempt] = {}  # the latest one for each node
-        self._fabric_errors: dict[str, str] = {}  # the result of `find_fabric_error`, by agent
+        self._fabric_errors: dict[_AgentFile, str] = {}  # the results of `find_fabric_error`
         self._wrong_devices: set[FenceDevice] = set()  # see `FenceResult.is_wrong_machine`
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
@@ -235,14 +243,17 @@ class Fencer:
 
     async def _recall_fabric_error(self, device: FenceDevice) -> str:
         """Like `find_fabric_error`, but reuse the result of the periodic check, so that fencing is not delayed."""
-        if device.agent not in self._fabric_errors:
-            self._fabric_errors[device.agent] = await find_fabric_error(device)
-        return self._fabric_errors[device.agent]
+        file = _identify_agent(device)
+        if file not in self._fabric_errors:
+            self._fabric_errors[file] = await find_fabric_error(device)
+        return self._fabric_errors[file]
 
     async def _check(self, device: FenceDevice, is_running: Callable[[str], bool]) -> None:
-        # An error is kept, because a later request for the metadata could time out.
-        error = self._fabric_errors.get(device.agent) or await find_fabric_error(device)
-        self._fabric_errors[device.agent] = error
+        # An error is kept until the agent is replaced, because a later request for the metadata could time out.
+        file = _identify_agent(device)
+        error = self._fabric_errors.get(file) or await find_fabric_error(device)
+        self._fabric_errors = {key: known for key, known in self._fabric_errors.items() if key.agent != file.agent}
+        self._fabric_errors[file] = error
         if error:
             self._record(device, error)
             return
@@ -381,6 +392,14 @@ class Fencer:
         self._step(FenceDeviceReady(attempt.request.node))
         await attempt.permitted.wait()
         return _check_sbd(attempt.request, batch)
+
+
+def _identify_agent(device: FenceDevice) -> _AgentFile:
+    if path := shutil.which(device.agent, path=SEARCH_PATH):
+        with contextlib.suppress(OSError):
+            status = Path(path).stat()
+            return _AgentFile(device.agent, status.st_ino, status.st_ctime_ns)
+    return _AgentFile(device.agent)
 
 
 def _attribute_error(device: FenceDevice, error: str) -> str:

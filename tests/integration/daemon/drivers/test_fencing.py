@@ -223,6 +223,21 @@ async def test_agent_that_declares_fabric_fencing_is_not_used(bin: Path, status_
     assert not (bin / "fence_a.log").exists()
 
 
+async def test_fabric_agent_is_refused_until_it_is_replaced(bin: Path) -> None:
+    agent = write_agent(bin, status=0)
+    metadata = agent.with_suffix(".xml")
+    metadata.write_text('<actions><action name="on" automatic="1"/></actions>')
+    device = FenceDevice("node1", "fence_a")
+    attempt = Attempt(device)
+    assert (await attempt.finish()).error
+    metadata.unlink()  # the same agent fails to give its metadata
+    await attempt.fencer._check(device, lambda _: True)
+    assert attempt.fencer.results[device].error
+    write_agent(bin, "fence_b", status=0).rename(agent)
+    await attempt.fencer._check(device, lambda _: True)
+    assert not attempt.fencer.results[device].error
+
+
 async def test_hung_agent_times_out(bin: Path) -> None:
     write_agent(bin, off="sleep 60")
     assert (
