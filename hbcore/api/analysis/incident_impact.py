@@ -16,6 +16,7 @@ from hbcore.api.analysis.incident_causes import Evidence, Story
 from hbcore.api.analysis.incident_findings import (
     FAILURE_EVENTS,
 )
+from hbcore.api.analysis.incident_grouping import SAME_FAULT_S
 from hbcore.api.analysis.incident_titles import Phrase
 from hbcore.api.analysis.outages import Outage, format_downtime
 from hbcore.api.schema.status import GroupStatus
@@ -43,7 +44,14 @@ class ImpactAnalysis:
         times = [*(alarm.since for alarm in alarms), *(event.at for event in story.events)]
         if self._draft.is_repaired and self._draft.loss is not None:
             times.append(self._draft.loss.since)
-        return times
+        return self.drop_earlier_faults(story, times)
+
+    def drop_earlier_faults(self, story: Story, times: Sequence[float]) -> list[float]:
+        """Return the times that belong to the incident. The cluster has survived the losses before that of quorum."""
+        raised = [item.alarm.since for item in self._findings if item.alarm and item.kind.cause == "no-quorum"]
+        if story.kind != "no-quorum" or not raised:
+            return list(times)
+        return [at for at in (*times, min(raised)) if at >= min(raised) - SAME_FAULT_S]
 
     def list_outages(self, story: Story) -> list[Outage]:
         """Return each group's ongoing outage, or else its longest one at the time of the incident."""

@@ -166,7 +166,7 @@ def _build_incident(evidence: Evidence) -> Incident:
         key=draft.key,
         kind=story.kind,
         state=next((state for state in WORST_FIRST if state in states), "ok"),
-        since=min(times, default=None),
+        since=min(analysis.drop_earlier_faults(story, times), default=None),
         cause=to_message(cause),
         title=to_message(title),
         impact=Message(code="impact", text=join_reasons(impact)),

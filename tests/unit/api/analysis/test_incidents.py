@@ -642,3 +642,9 @@ def test_title_names_a_lost_group_as_well_as_its_stopped_dependent() -> None:
     alarm = make_alarm("alarm-lost-node", coded("alarm-lost-node", node="node2"), 1.0, "node2")
     incident = check_incidents(replace(status, nodes=nodes, groups=[dependent, lost], alarms=[alarm]))[0]
     assert "db, app" in incident.title.text
+
+
+def test_loss_of_quorum_dates_from_the_node_that_ended_it() -> None:
+    status = without_quorum(status_with_lost_nodes(list("abcde"), {"b": 10.0, "c": 500.0, "d": 999.5, "e": 2000.0}))
+    (incident,) = list_incidents(replace(status, alarms=[*status.alarms, raised("alarm-no-majority", "a", "a")]))
+    assert (incident.kind, incident.since) == ("no-quorum", 999.5)
