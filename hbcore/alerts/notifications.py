@@ -25,7 +25,7 @@ from hbcore.api.analysis.alarms import (
     UNAVAILABLE_CODES,
     get_alarm_kind,
 )
-from hbcore.api.analysis.incident_grouping import SAME_FAULT_S
+from hbcore.api.analysis.incident_grouping import EARLIER_PREFIX, SAME_FAULT_S
 from hbcore.api.analysis.incidents import Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
@@ -135,7 +135,8 @@ def update_notifications(
     """
     if any(node.contact == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
         return table, []
-    current = {incident.key: incident for incident in incidents}
+    # An earlier loss was reported under its former key, and a new takeover of its group must not repeat that.
+    current = {incident.key: incident for incident in incidents if not incident.key.startswith(EARLIER_PREFIX)}
     finder = _TriggerFinder(status, planned, taken_over)
     triggers = {key: finder.list_triggers(incident) for key, incident in current.items()}
     # A fenced node can rejoin before its groups run again. Its incident stays open until they do, or have their own.

@@ -19,6 +19,7 @@ from hbcore.api.analysis.outages import Outage
 
 REPAIRED_RETENTION_S = 600.0  # how long a node that was fenced, or lost in an outage, is reported after its return
 SAME_FAULT_S = 5.0  # the nodes notice one fault within this time of each other
+EARLIER_PREFIX = "earlier "  # of the key of a repaired loss, once a later one has taken its key over
 
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
@@ -135,19 +136,29 @@ class Grouping:
     def _add_logged_losses(self) -> None:
         """Add the losses that only the events show: those that have ended, and nodes that are being fenced."""
         lost = {node for draft in self._contact_losses for node in draft.lost}
+        recent = [
+            (node, loss, self._get_contact_key([node], loss))
+            for node in self._cluster.sort_nodes(self._cluster.losses)
+            for loss in self._cluster.losses[node].list_history()
+            if loss.until is None or self._status.at - loss.until <= REPAIRED_RETENTION_S
+        ]
         unharmed = []
-        for node in self._cluster.sort_nodes(self._cluster.losses.keys() - lost):
-            loss = self._cluster.losses[node]
-            if self._status.at - (loss.until or loss.last_at) > REPAIRED_RETENTION_S:
+        for node, loss, key in recent:
+            if self._status.at - loss.ended_at > REPAIRED_RETENTION_S:
                 continue
-            key = self._get_contact_key([node], loss)
             stop_group = self._cluster.find_stop_group(loss)
+            is_latest = loss is self._cluster.losses[node]
+            if is_latest and node in lost:
+                continue
             if loss.until is None and loss.fence_state and not self._status.is_pacemaker:
                 if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
+            # Both nodes of a pair log the same partition. Their losses have the same successors, and so one key.
+            later = sum(other.since > loss.ended_at for _, other, other_key in recent if other_key == key)
+            key = f"{EARLIER_PREFIX}{later} {key}" if later else key
             has_recurred = key in self._drafts or stop_group in self._unstoppable
-            if node not in self._cluster.reachable or has_recurred or loss.is_requested:
+            if (not later and node not in self._cluster.reachable) or has_recurred or loss.is_requested:
                 continue
             draft = Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
             has_lost_groups = not loss.is_unseen and any(event.code == TAKEN_OVER for event in loss.events)
@@ -163,12 +174,14 @@ class Grouping:
         A node that is cut off reports all others as lost, so the loss of the group's own node goes first. An outage
         that a logged loss has caused is never attributed to another node.
         """
-        if not drafts or self._contact_losses:
+        if self._contact_losses:  # a current loss may be the cause, unless it began later
+            drafts = [draft for draft in drafts if draft.key.startswith(EARLIER_PREFIX)]
+        if not drafts:
             return
 
         def find(draft: Draft) -> set[Outage]:
             assert draft.loss is not None
-            return set(self._cluster.list_finished_outages(draft.loss.since, draft.loss.until or draft.loss.last_at))
+            return set(self._cluster.list_finished_outages(draft.loss.since, draft.loss.ended_at))
 
         told = {outage for draft in self._drafts.values() if draft.is_repaired for outage in find(draft)}
         for draft in sorted(drafts, key=lambda item: all(outage.source not in item.lost for outage in find(item))):

@@ -60,7 +60,7 @@ class ImpactAnalysis:
         failures = {cluster.find_group(event.subject): event for event in story.events if event.code in FAILURE_EVENTS}
         outages: list[Outage | None] = []
         if self._draft.is_repaired and loss is not None:
-            outages += cluster.list_finished_outages(loss.since, loss.until or loss.last_at, failures)
+            outages += cluster.list_finished_outages(loss.since, loss.ended_at, failures)
         elif self._draft.is_contact_loss:
             since = min(self.list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
             outages += cluster.list_finished_outages(since, math.inf, failures)

@@ -1,4 +1,4 @@
-"""Find out from the events of either backend how each node was last lost: whether it was fenced, by whom, and why."""
+"""Find out from the events of either backend how each node was lost: whether it was fenced, by whom, and why."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _FENCE_STATES: dict[str, FenceState] = {
 
 
 class NodeLoss(Struct):
-    """The latest period in which a node was lost or being fenced. Times are Unix seconds.
+    """A period in which a node was lost or being fenced. Times are Unix seconds.
 
     Attributes:
         since: When that was first logged.
@@ -47,6 +47,7 @@ class NodeLoss(Struct):
         stop_failure: The event of the failed stop for which it was fenced.
         events: The first events about its fencing, and the takeovers of its groups.
         reporters: The nodes that have logged it as lost.
+        previous: The same node's loss before this one.
     """
 
     since: float
@@ -59,6 +60,19 @@ class NodeLoss(Struct):
     stop_failure: ClusterEvent | None = None
     events: list[ClusterEvent] = field(default_factory=list)
     reporters: set[str] = field(default_factory=set)
+    previous: NodeLoss | None = None
+
+    @property
+    def ended_at(self) -> float:
+        """When it is last known to have lasted. Pacemaker may not log a node's return."""
+        return self.until or self.last_at
+
+    def list_history(self) -> list[NodeLoss]:
+        """Return this loss and the earlier ones, newest first."""
+        losses = [self]
+        while (previous := losses[-1].previous) is not None:
+            losses.append(previous)
+        return losses
 
 
 def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
@@ -69,7 +83,9 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
 
     def record(node: str, event: ClusterEvent, *, is_new: bool) -> NodeLoss:
         if is_new or node not in losses:
-            losses[node] = NodeLoss(event.at, event.at, is_requested=event.code in MANUAL_FENCE_CODES)
+            losses[node] = NodeLoss(
+                event.at, event.at, is_requested=event.code in MANUAL_FENCE_CODES, previous=losses.get(node)
+            )
         loss = losses[node]
         loss.last_at = event.at
         if event.code not in _LOSS_CODES and len(loss.events) < MAX_LOSS_EVENTS:
@@ -116,6 +132,8 @@ def _drop_losses_seen_only_by(fenced_node: str, losses: dict[str, NodeLoss]) -> 
     for node, loss in list(losses.items()):
         if loss.reporters == {fenced_node} and loss.until is None and not loss.events:
             del losses[node]
+            if loss.previous is not None:
+                losses[node] = loss.previous
 
 
 def _add_pacemaker_fencing(loss: NodeLoss, event: ClusterEvent, stop_failure: ClusterEvent | None) -> None:

@@ -361,7 +361,27 @@ def test_outage_is_not_blamed_on_the_peers_of_a_node_that_was_cut_off_twice() ->
     ]
     assert [incident.nodes for incident in list_incidents(status, events)] == [["a"]]
     events += [logged("peer-lost", "a", "b", cut_at + 50), logged("peer-two-way", "a", "b", cut_at + 60)]
-    assert list_incidents(status, events) == []  # only a node's latest loss is reported
+    assert [(incident.nodes, incident.groups) for incident in list_incidents(status, events)] == [(["a"], [group])]
+
+
+@pytest.mark.parametrize("names", ["ab", "abc"])
+@pytest.mark.parametrize("is_back", [False, True])
+def test_second_loss_of_a_node_keeps_its_first_outage_and_alerts_once(names: str, is_back: bool) -> None:
+    status = status_with_lost_nodes(list(names), {} if is_back else {"b": time.time() - 50})
+    group = status.groups[0].name
+    events = []
+    for lost_at, downtime_s in ((status.at - 200, 7), (status.at - 50, 3)):
+        events += [
+            logged("peer-lost", "b", "a", lost_at),
+            logged("taken-over", group, "a", lost_at + 1, peer="b"),
+            logged("group-started", group, "a", lost_at + downtime_s),
+            logged("peer-two-way", "b", "a", lost_at + 20),
+        ]
+    events = events if is_back else events[:-1]
+    second, first = check_incidents(status, events)
+    assert "3.0 s" in second.impact.text and "7.0 s" in first.impact.text
+    assert first.state == "ok" and first.key != second.key
+    assert [entry.key for _, entry in IncidentCollector().observe(status, 3, events)] == [second.key]
 
 
 def test_outage_is_reported_if_no_node_was_left_to_log_the_loss_of_its_owner() -> None:
