@@ -40,6 +40,7 @@ from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.node_losses import MANUAL_FENCE_CODES, TAKEN_OVER
+from hbcore.api.analysis.outages import prepare_events
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus
@@ -281,11 +282,23 @@ class AlertDispatcher:
         planned = {node for node in incarnations if self._is_standby(node)} | state.manually_fenced.keys()
         is_open = any(not entry.resolved for entry in state.incidents.values())
         incidents = []
+        started_at = {}
         if taken_over or is_open or evaluate_health(status).problems:  # an idle node does not read its events
-            incidents = list_incidents(status, self._get_events(MAX_INCIDENT_EVENTS))
+            events = self._get_events(MAX_INCIDENT_EVENTS)
+            incidents = list_incidents(status, events)
+            started_at = {
+                item.node: item.at for item in prepare_events(events, status) if item.code == "daemon-started"
+            }
         is_warming_up = now < self._warm_up_until
         table, to_notify = update_notifications(
-            state.incidents, status, incidents, now, planned=planned, taken_over=taken_over, warming_up=is_warming_up
+            state.incidents,
+            status,
+            incidents,
+            now,
+            planned=planned,
+            taken_over=taken_over,
+            warming_up=is_warming_up,
+            started_at=started_at,
         )
         state.incidents = dict(table)
         has_queued = bool(to_notify or self._must_check_outages()) and self._queue_alerts(to_notify, status, now)

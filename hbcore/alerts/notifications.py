@@ -49,6 +49,7 @@ DELAY_BY_SEVERITY_S = {"critical": SOON, "warning": LATER}  # for an alarm that 
 NODE_STAGGER_S = 20.0  # how long each node waits for the previous one to report
 RESOLVE_DELAY_S = 5.0  # how long an incident must stay clear to end; quadrupled by each recurrence
 MAX_RESOLVE_DELAY_S = 600.0
+RESTARTED_SENDER_DELAY_S = 30.0  # outlasts the warm-up of a restarted daemon that still knows its incidents
 RESOLVED_RETENTION_S = 1800.0  # a recurrence is recognized for this long after an incident has cleared
 MAX_NOTIFIED_PARTS = 1000  # of one incident; beyond that, its spreading is not reported
 
@@ -118,6 +119,7 @@ def update_notifications(
     planned: Collection[str] = (),
     taken_over: Collection[str] = (),
     warming_up: bool = False,
+    started_at: Mapping[str, float] | None = None,
 ) -> tuple[NotificationTable, list[Notification]]:
     """Update the table from the current incidents, and select the notifications that this node must send now.
 
@@ -129,6 +131,7 @@ def update_notifications(
         planned: The nodes that an operator has taken out of service.
         taken_over: The groups that this node has taken over since the previous call.
         warming_up: The daemon has just started, and may not have found a persisting problem again yet.
+        started_at: The Unix time at which each node's daemon last started, where that is known.
 
     Returns:
         The new table, and the entries whose start, escalation or end must be reported.
@@ -158,7 +161,8 @@ def update_notifications(
         is_recovering = has_unreported_outage and entry.incident is not None and entry.incident.is_contact_loss
         level = _find_due_level(entry, triggers.get(key, ()), status, now)
         has_spread = _has_spread(entry, triggers.get(key, ()), status, now)
-        if not warming_up and not is_recovering and _is_resolution_due(entry, status, now):
+        may_be_forgotten = (started_at or {}).get(entry.notified_by, 0.0) > entry.since
+        if not warming_up and not is_recovering and _is_resolution_due(entry, status, now, may_be_forgotten):
             entry = replace(entry, resolved=True, cause=_describe_resolved_cause(entry, status))
             due.append(entry)
         elif entry.incident is not None and (level > entry.notified_level or has_spread):
@@ -394,12 +398,13 @@ def _get_wait_s(triggers: Sequence[_Trigger], status: ClusterStatus) -> float:
     return get_turn_delay_s(status)
 
 
-def _is_resolution_due(entry: Notification, status: ClusterStatus, now: float) -> bool:
+def _is_resolution_due(entry: Notification, status: ClusterStatus, now: float, may_be_forgotten: bool) -> bool:
     """True if this node must send a notification now that the incident has ended.
 
     It must have stayed clear for long enough. The node that reported the start also reports the end. Another node does
-    so if that one is unreachable, or much later, because it forgets its incidents when it reboots. A node without
-    quorum cannot know that anything has ended.
+    so if that one is unreachable. If it has restarted (`may_be_forgotten`), it gets a short head start, because only a
+    reboot erases its incidents. Otherwise another node steps in much later. A node without quorum cannot know that
+    anything has ended.
     """
     senders = _list_senders(status)
     if entry.resolved or not entry.notified_by or not entry.cleared_at or not status.quorum.quorate:
@@ -413,7 +418,7 @@ def _is_resolution_due(entry: Notification, status: ClusterStatus, now: float) -
     if entry.notified_by != status.node:
         delay_s += NODE_STAGGER_S * senders.index(status.node)
         if entry.notified_by in senders:
-            delay_s += MAX_RESOLVE_DELAY_S
+            delay_s += RESTARTED_SENDER_DELAY_S if may_be_forgotten else MAX_RESOLVE_DELAY_S
     return now - entry.cleared_at >= delay_s
 
 

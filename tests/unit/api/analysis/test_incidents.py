@@ -13,7 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.alerts.compose import compose_alert
-from hbcore.alerts.notifications import update_notifications
+from hbcore.alerts.notifications import record_peer_notification, update_notifications
 from hbcore.api.analysis.alarms import ALARMS, make_alarm
 from hbcore.api.analysis.cluster_view import MAX_WITNESS_ALARMS, PeerStatus, merge_statuses
 from hbcore.api.analysis.incident_grouping import REPAIRED_RETENTION_S
@@ -668,3 +668,17 @@ def test_loss_of_quorum_dates_from_the_node_that_ended_it() -> None:
     status = without_quorum(status_with_lost_nodes(list("abcde"), {"b": 10.0, "c": 500.0, "d": 999.5, "e": 2000.0}))
     (incident,) = list_incidents(replace(status, alarms=[*status.alarms, raised("alarm-no-majority", "a", "a")]))
     assert (incident.kind, incident.since) == ("no-quorum", 999.5)
+
+
+@pytest.mark.parametrize(("started_at", "is_sent"), [(900.0, False), (1100.0, True)])
+def test_end_is_reported_soon_if_the_sender_of_the_alert_has_restarted(started_at: float, is_sent: bool) -> None:
+    faulty = status_with_lost_nodes(list("abc"), {"c": 1000.0})
+    (incident,) = list_incidents(faulty)
+    table, _ = update_notifications({}, faulty, [incident], 100.0)
+    table = record_peer_notification(table, incident.key, incident.cause, "b", 1001.0, 100.0, resolved=False)
+    healthy = status_with_lost_nodes(list("abc"), {})
+    sent = []
+    for now in (200.0, 230.0, 240.0):
+        table, due = update_notifications(table, healthy, [], now, started_at={"b": started_at})
+        sent += [(now, entry.resolved) for entry in due]
+    assert sent == ([(240.0, True)] if is_sent else [])
