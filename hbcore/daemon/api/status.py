@@ -450,6 +450,10 @@ def _list_withheld_nodes(
         return []
     if run_state in ("starting", "stopping") and holder in standbys:
         return []
+    # No node can start the group until its stop has succeeded, and heartbeats do not show whether a peer's has failed.
+    has_failed_stop = any(entry.stop_failures for entry in group.lifecycle.resources)
+    if run_state == "stopping" and (holder in state.peers or has_failed_stop):
+        return []
     is_planned = interruption.classify(state, group, now_ns) == "planned"
     withheld = []
     for node in group.definition.prefer:

@@ -682,3 +682,14 @@ def test_end_is_reported_soon_if_the_sender_of_the_alert_has_restarted(started_a
         table, due = update_notifications(table, healthy, [], now, started_at={"b": started_at})
         sent += [(now, entry.resolved) for entry in due]
     assert sent == ([(240.0, True)] if is_sent else [])
+
+
+def test_standby_that_sees_only_heartbeats_does_not_advise_online_during_a_failing_stop() -> None:
+    cluster = boot_cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    standby, other = cluster.sim.machines
+    other.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start", "stop"}))
+    assert standby.run_command("standby", "node1") == ""
+    cluster.sim.run(3)
+    status = status_of(standby)
+    assert status is not None and status.groups[0].state == "stopping"
+    assert check_incidents(status)[0].action.action is None
