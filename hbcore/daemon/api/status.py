@@ -59,6 +59,7 @@ from hbcore.daemon.api.reasons import (
 from hbcore.daemon.api.refusals import find_refusal
 from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_ping_up, list_ping_targets, to_unix_time
 from hbcore.daemon.config_progress import list_reconciling
+from hbcore.daemon.monitors.link_diagnosis import LinkCause
 from hbcore.daemon.monitors.link_state import find_unrelated_links
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
@@ -200,7 +201,7 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
         contact="self" if peer is None else contact.value,
         incarnation=incarnation,
         version=release,
-        reasons=list(_explain_node(state, name, node_state, contact, now_ns)),
+        reasons=list(_explain_node(state, name, node_state, contact, inputs, now_ns)),
         failures=failures,
         connectivity=CONNECTIVITY_LABELS[worst],
         unreachable=inputs.unreachable.get(name),
@@ -213,7 +214,7 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
 
 
 def _explain_node(
-    state: EngineState, name: str, node_state: NodeState, contact: PeerState, now_ns: int
+    state: EngineState, name: str, node_state: NodeState, contact: PeerState, inputs: StatusInputs, now_ns: int
 ) -> Iterator[Message]:
     override = state.overrides.get_entry(StandbyOverride, name)
     if node_state == "standby" and override is not None:
@@ -222,7 +223,7 @@ def _explain_node(
     peer = state.peers.get(name)
     if peer is None:
         return
-    if peer.left:
+    if peer.left and not any(_find_rejection(peer, link, inputs) for link in peer.links):
         yield make_message("node-stopped", node=name)
     if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
@@ -296,6 +297,8 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
     link_state = link.state(now_ns, state.config.timing, state.lease)
     if link_state != "up" and name in inputs.link_causes:
         code, args = inputs.link_causes[name]
+    elif peer.left and (rejection := _find_rejection(peer, name, inputs)):
+        code, args = rejection  # a link that works with other peers is not diagnosed
     is_lost = link_state == "down"
     is_stopped = peer.left or (
         is_lost and any(has_left_blocked(state, peer, group, now_ns) for group in state.groups.values())
@@ -314,6 +317,15 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
         age_ms=(now_ns - link.heard_ns) / MS if link.heard_ns else None,
         late=link.count_recent_late(now_ns),
     )
+
+
+def _find_rejection(peer: PeerView, link: str, inputs: StatusInputs) -> LinkCause | None:
+    """Return why the link rejects heartbeats for their key, unless they come from an address of another node."""
+    rejection = inputs.rejected.get(link)
+    if rejection is None or rejection[0] not in KEY_MISMATCHES:
+        return None
+    others = (addresses for node, addresses in inputs.addresses.items() if node != peer.name)
+    return None if any(rejection[1]["source"] in addresses for addresses in others) else rejection
 
 
 def _build_ping(state: EngineState, name: str, now_ns: int) -> PingNodeStatus:

@@ -10,8 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.alarm_summary import summarize
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
@@ -302,3 +304,23 @@ def test_pending_time_of_a_removed_group_is_forgotten() -> None:
     inputs = StatusInputs(pending_since_ns={"removed": node.now})
     compute_alarm_flags(node.engine.state, inputs, node.now)
     assert not inputs.pending_since_ns
+
+
+def build_status_after_shutdown(rejection: str, source: str = "10.0.0.3") -> ClusterStatus:
+    """Return the status of node1 after node3 has left, while their link rejects heartbeats from `source`."""
+    sim = MajoritySim(build_cluster(3))
+    sim.node(3).request_shutdown()
+    sim.run(2)
+    node = sim.node(1)
+    assert node.engine is not None
+    rejected = {link.name: (rejection, {"source": source, "key": "1"}) for link in node.config.links}
+    inputs = StatusInputs(rejected=rejected, addresses={"node2": ["10.0.0.2"]})
+    return build_status(node.engine, inputs, node.now)
+
+
+@pytest.mark.parametrize(("source", "step"), [("10.0.0.3", "step-on-node"), ("10.0.0.2", "step-start-node")])
+def test_node_that_returns_with_another_key_is_noticed_on_a_working_link(source: str, step: str) -> None:
+    status = build_status_after_shutdown("link-wrong-key", source)
+    (incident,) = (item for item in list_incidents(status) if item.kind == "node-stopped")
+    assert incident.action.text.code == step
+    assert bool(status.nodes[2].reasons) is (step == "step-start-node")
