@@ -127,7 +127,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("restart",            "node",    "later"),
     Cause("unit",               "node",    "later"),
     Cause("alert-delivery",     "cluster", "no-alerts",     command="alert test"),
-    Cause("state-file",         "node",    "none"),
+    Cause("state-file",         "node",    "records"),
     Cause("disagreement",       "cluster", "later",         view="links"),
     Cause("node-stopped",       "subject", "redundancy",    "start-node"),
     Cause("node-joining",       "subject", "redundancy",    "wait"),

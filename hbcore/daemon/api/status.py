@@ -100,6 +100,7 @@ CONNECTIVITY_LABELS = {
     Connectivity.FAILED: "failed",
     Connectivity.SUSPENDED: "suspended",
 }
+SIGNS_OF_A_DAEMON = (*KEY_MISMATCHES, "link-other-version")  # a peer that has left may be sending these heartbeats
 PROTECTION_LEVELS: tuple[ProtectionLevel, ...] = ("none", "two-node", "address", "full")
 
 
@@ -303,7 +304,7 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
     is_stopped = peer.left or (
         is_lost and any(has_left_blocked(state, peer, group, now_ns) for group in state.groups.values())
     )
-    if is_stopped and code not in KEY_MISMATCHES:
+    if is_stopped and code not in SIGNS_OF_A_DAEMON:
         code, args = "link-node-stopped", {}
     if not code and link_state != "up":
         code, args = f"link-is-{link_state}", {}
@@ -320,9 +321,9 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
 
 
 def _find_rejection(peer: PeerView, link: str, inputs: StatusInputs) -> LinkCause | None:
-    """Return why the link rejects heartbeats for their key, unless they come from an address of another node."""
+    """Return why the link rejects heartbeats for their key or version, unless they come from an address of another node."""
     rejection = inputs.rejected.get(link)
-    if rejection is None or rejection[0] not in KEY_MISMATCHES:
+    if rejection is None or rejection[0] not in SIGNS_OF_A_DAEMON:
         return None
     others = (addresses for node, addresses in inputs.addresses.items() if node != peer.name)
     return None if any(rejection[1]["source"] in addresses for addresses in others) else rejection

@@ -149,6 +149,7 @@ MESSAGES: dict[str, str] = {
     "impact-unnoticed": "a failure would not be noticed",
     "impact-no-alerts": "a recipient is not told about faults",
     "impact-disk-full": "the node records no history, and configuration changes may fail",
+    "impact-records": "commands or records that the node had stored may be lost",
     "impact-disk": "the node may be unable to vote or take over",
     "impact-link": "another link failure may split the cluster",
     "impact-ping": "a node that cannot reach it may be unable to take over",

@@ -324,3 +324,18 @@ def test_node_that_returns_with_another_key_is_noticed_on_a_working_link(source:
     (incident,) = (item for item in list_incidents(status) if item.kind == "node-stopped")
     assert incident.action.text.code == step
     assert bool(status.nodes[2].reasons) is (step == "step-start-node")
+
+
+def test_peer_with_an_incompatible_version_is_not_said_to_be_stopped() -> None:
+    status = build_status_after_shutdown("link-other-version")
+    assert list_incidents(status)[0].kind == "incompatible" and not status.nodes[2].reasons
+    assert all("was stopped" not in (link.reason or "") for link in status.links)
+
+
+def test_unusable_state_file_is_not_said_to_be_harmless() -> None:
+    node = owner_node()
+    inputs = StatusInputs(damaged_files=[QuarantinedFile("/state.json", "/state.json.damaged", "checksum", at_s=100)])
+    (incident,) = (
+        item for item in list_incidents(build_status(node.engine, inputs, node.now)) if item.kind == "state-file"
+    )
+    assert "may be lost" in incident.impact.text
