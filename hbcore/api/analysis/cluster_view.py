@@ -276,7 +276,8 @@ class _GroupMerger:
             if own is not None and status.node not in witnesses and _is_same_state(own, group):
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
-        reasons.pop("why-left-to-peer", None)  # that peer has the reason
+        for code in ("why-left-to-peer", "why-owner-waits"):  # that peer has the reason
+            reasons.pop(code, None)
         # These do not explain why the other nodes do not start the group.
         ranks = {"why-standby-here": 1, "why-not-home": 2}
         return sorted(reasons.values(), key=lambda reason: ranks.get(reason.code, 0)) or group.reasons

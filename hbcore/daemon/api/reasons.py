@@ -27,7 +27,7 @@ from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import RELATIONS, SECOND
-from hbcore.model.heartbeat import GroupRunState, NodeMode
+from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 
 GROUP_STATES: dict[GroupRunState, GroupState] = {
     GroupRunState.STOPPED: "stopped",
@@ -48,6 +48,7 @@ TAKEOVER_PROGRESS_CODES = (
     "why-vote-pending",
     "why-probing",
     "why-left-to-peer",
+    "why-owner-waits",
     "why-fencing-no-successor",
 )
 
@@ -257,6 +258,9 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         code = _find_standby_reason(state, group, location, now_ns)
         if code == Obstacle.LEFT_TO_PEER and (pending or not is_down):
             code = ""
+        owner = location or group.election.vote
+        if code == Obstacle.LEFT_TO_PEER and owner in state.peers and not failed_peer:
+            return [*(_explain_owner(state, group, state.peers[owner], inputs, now_ns) or explain(code)), *pin]
         return [*explain(code), *failed_peer, *pending, *pin]
     code = explain_not_running(state, group, now_ns)
     if not code:
@@ -268,6 +272,22 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     reasons = [*pending, *explain(code), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
+    return reasons
+
+
+def _explain_owner(
+    state: EngineState, group: Group, owner: PeerView, inputs: StatusInputs, now_ns: int
+) -> list[Message]:
+    """Return what this node knows about the peer to which it leaves a group that is down."""
+    if owner.state(now_ns) is PeerState.LOST or owner.is_report_expired(now_ns):
+        return [make_message("why-owner-silent", peer=owner.name)]
+    report = owner.group_report(group.wire_id)
+    if report is None or report.ownership is not OwnershipState.HOLDS or not state.is_enabled(group.name):
+        return []
+    reasons = [make_message("why-owner-waits", peer=owner.name)]
+    if blocker := eligibility.find_blocker(state, owner.name, group, now_ns):  # as far as its heartbeats show one
+        args = group_message_args(state, group, inputs.failures, now_ns, owner.name)
+        reasons.insert(0, make_message(f"why-{blocker}", **args))
     return reasons
 
 

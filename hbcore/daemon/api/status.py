@@ -321,7 +321,7 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
 
 
 def _find_rejection(peer: PeerView, link: str, inputs: StatusInputs) -> LinkCause | None:
-    """Return why the link rejects heartbeats for their key or version, unless they come from an address of another node."""
+    """Return why the link rejects heartbeats for their key or version, unless another node is their source."""
     rejection = inputs.rejected.get(link)
     if rejection is None or rejection[0] not in SIGNS_OF_A_DAEMON:
         return None

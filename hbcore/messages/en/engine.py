@@ -282,6 +282,8 @@ MESSAGES: dict[str, str] = {
     "why-ownership-unverified": "{node} has not yet confirmed that no other node has taken it over",
     "why-peer-probing": "waiting for {peer} to check whether it runs there",
     "why-left-to-peer": "{node} waits for another node to start it",
+    "why-owner-silent": "its owner {peer} is not heard, and no other node has taken it over",
+    "why-owner-waits": "its owner {peer} has not started it. The status on {peer} has the details",
     "why-too-few-votes": "waiting for votes: too many nodes vote for another owner, or cannot vote on it yet",
     "why-owner-may-serve": "its previous node is unreachable, and may keep its virtual IP for a few seconds",
     "why-stopping": "still stopping on {node}",

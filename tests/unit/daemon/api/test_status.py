@@ -27,7 +27,7 @@ from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import find_remedy, ref_of
 from hbcore.model.config import FenceDevice
-from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, Connectivity, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.majority import MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
@@ -339,3 +339,32 @@ def test_unusable_state_file_is_not_said_to_be_harmless() -> None:
         item for item in list_incidents(build_status(node.engine, inputs, node.now)) if item.kind == "state-file"
     )
     assert "may be lost" in incident.impact.text
+
+
+def list_reason_codes(node: SingleNode) -> list[str]:
+    return [reason.code for reason in build_status(node.engine, StatusInputs(), node.now).groups[0].reasons]
+
+
+@pytest.mark.parametrize(
+    ("connectivity", "causes"), [(Connectivity.OK, []), (Connectivity.FAILED, ["why-peer-isolated"])]
+)
+def test_standby_says_what_heartbeats_show_about_an_owner_that_does_not_start(
+    connectivity: Connectivity, causes: list[str]
+) -> None:
+    node = non_owner_node()
+    node.run(100, node.heartbeat(OwnershipState.HOLDS, 4, connectivity=connectivity))
+    assert list_reason_codes(node) == [*causes, "why-owner-waits"]
+
+
+def test_node_that_has_stalled_names_the_silent_owner() -> None:
+    node = non_owner_node()
+    node.now += node.config.timing.deadtime_ns  # it has not read its sockets since, so the peer is not lost yet
+    assert list_reason_codes(node) == ["why-owner-silent"]
+
+
+def test_witness_names_the_silent_owner_during_a_stall() -> None:
+    sim = MajoritySim(database_config(3, witnesses=1))
+    witness = sim.node(3)
+    assert witness.engine is not None
+    status = build_status(witness.engine, StatusInputs(), witness.now + 2 * witness.config.timing.deadtime_ns)
+    assert "node1" in status.groups[0].reasons[0].text
