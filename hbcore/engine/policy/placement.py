@@ -224,7 +224,12 @@ def _stay(state: EngineState, group: Group, now_ns: int) -> Placement:
             return Placement(here, Blocker.PEER_STANDBY, first)
         return Placement(here, "failback-off")
     wanted = target_placement.list_wanted_nodes(state, group, here)
-    node = next((node for node in wanted if not eligibility.find_move_blocker(state, node, group, now_ns)), first)
+    # A failure outlasts the other delays, so a node without one is the target of the next failback.
+    node = min(
+        (node for node in wanted if not eligibility.find_move_blocker(state, node, group, now_ns)),
+        key=lambda node: state.has_failed_earlier(node, group),
+        default=first,
+    )
     return Placement(here, _find_failback_obstacle(state, group, node, now_ns), node)
 
 

@@ -255,7 +255,7 @@ MESSAGES: dict[str, str] = {
     "why-target-standby": "{node} is in standby; run `hbctl online {node}` first",
     "why-peer-not-ready": "{peer} is not ready to run it yet",
     "why-peer-isolated": "{peer} cannot reach ping target {ping_target}",
-    "why-failback": "preferred node {preferred_node} is back",
+    "why-failback": "it fails back to a node that ranks higher",
     "why-failback-off": "failback to {preferred_node} is manual: use `hbctl group move`",
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
     "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
@@ -554,7 +554,7 @@ MESSAGES: dict[str, str] = {
     "change-stop-failed": "{node} has failed to stop a resource that an earlier change made obsolete. Stop it by hand, "
     "run `hbctl group cleanup {group}` on {node}, and then try again",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
-    "plan-moves-to-preferred": "switches over to its preferred node automatically",
+    "plan-moves-to-preferred": "fails back automatically to a node that ranks higher",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
     "declared-off": "{node} counts as fenced until it rejoins",
     "no-backup-left": "no redundancy: only {node} can run groups after this",

@@ -26,11 +26,12 @@ from hbcore.engine.membership.peer import PeerLink
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import find_remedy, ref_of
-from hbcore.model.config import FenceDevice
+from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, Connectivity, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
-from tests.support.engine.majority import MajoritySim, cold_start, database_config
+from tests.support.engine.majority import DB, MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_ping_node
 
 
@@ -368,3 +369,28 @@ def test_witness_names_the_silent_owner_during_a_stall() -> None:
     assert witness.engine is not None
     status = build_status(witness.engine, StatusInputs(), witness.now + 2 * witness.config.timing.deadtime_ns)
     assert "node1" in status.groups[0].reasons[0].text
+
+
+def test_failback_to_the_second_choice_does_not_name_the_preferred_node() -> None:
+    config = database_config(3)
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    first, second, third = sim.world.machines
+    assert second.run_command("standby", "node2") == ""
+    sim.run(0.5)
+    first.agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    third.agents[DB] = AgentBehavior(stop_ns=SECOND)
+    assert first.run_command("group-restart", group=DB[0]) == ""
+    sim.world.run(15)
+    assert sim.owners(DB[0]) == ["node3"] and third.engine is not None
+    assert second.run_command("online", "node2") == ""
+    sim.world.run(0.3)
+    texts = set()
+    for _ in range(100):
+        (group,) = build_status(third.engine, StatusInputs(), third.now).groups
+        if group.node != "node3":
+            break
+        texts |= {reason.text for reason in group.reasons}
+        sim.world.run(0.2)
+    sim.world.run(1)
+    assert sim.owners(DB[0]) == ["node2"]
+    assert any("node2" in text for text in texts) and not any("node1" in text for text in texts), texts
