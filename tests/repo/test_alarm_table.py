@@ -74,3 +74,12 @@ def test_next_step_is_advice_and_never_the_problem_itself() -> None:
         alarm = make_alarm(code, coded(code, **args), 1.0, status.groups[0].name)
         for incident in list_incidents(replace(status, alarms=[alarm])):
             assert incident.action.text.code.startswith(("step-", "remedy-")), incident.action
+
+
+def test_every_alarm_has_a_remedy_or_a_step_of_its_cause() -> None:
+    def has_remedy(code: str) -> bool:
+        texts = (code, code.replace("pcmk-", "pcmk-alarm-"))  # some of Pacemaker's alarms have a text by that name
+        return any(f"remedy-{text}" in CATALOG for text in texts)
+
+    own = (code for code, kind in ALARMS.items() if not kind.is_summary and not CAUSES[kind.cause].step)
+    assert [code for code in own if not has_remedy(code)] == []

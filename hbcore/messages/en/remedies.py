@@ -49,6 +49,11 @@ MESSAGES: dict[str, str] = {
     "only if you have verified that it is off",
     "remedy-pcmk-alarm-fencing": "If fencing does not complete and you are sure that {node} is powered off: `hbctl "
     "fence confirm {node}`",
+    "remedy-split-partition": "Repair the heartbeat network between the two sides",
+    "remedy-split-partial-partition": "Repair the heartbeat network between {node} and {other}",
+    "remedy-split-one-way": "Allow heartbeats from {other} to {node} in the firewalls of both nodes",
+    "remedy-split-location-mismatch": "If that lasts, check on {other} whether {group} is running",
+    "remedy-why-one-way": "Allow heartbeats to {peer} in the firewalls of both nodes",
     # Nodes
     "remedy-alarm-unmanaged": "Start hbcored on {node}",
     "remedy-pcmk-node-guest-stopped": "Start {resource}. `hbctl resource list` shows why it is stopped",
@@ -79,6 +84,12 @@ MESSAGES: dict[str, str] = {
     "and run `systemctl daemon-reload`",
     "remedy-alarm-unit-unusable": "See `systemctl status {unit}` on {node}",
     "remedy-alarm-alert-delivery": "Repair or remove the recipient. Delivery is retried automatically",
+    "remedy-incarnation-damaged": "Check the disk that holds {path}. Then end the alarm with "
+    "`hbctl alert ack incarnation.json`",
+    "remedy-alarm-disk-lock": "Check the paths from {node} to the shared disk, and that it supports SCSI reservations",
+    "remedy-alarm-unit-gates-failed": "Check that systemd responds on {node}, and that its directories and /run are "
+    "writable",
+    "remedy-alarm-units-unchecked": "Check with `systemctl status` that systemd responds on {node}",
     # Links and ping nodes
     "remedy-alarm-carrier": "Check the cable and the switch port of {device} on {node}",
     "remedy-alarm-interface-missing": "Create {device} on {node}, or correct its name in the configuration",
@@ -110,6 +121,12 @@ MESSAGES: dict[str, str] = {
     "on, the name is fencing-enabled",
     "remedy-pcmk-why-stop-all": "To start them again, run `hbctl config set stop-all-resources false`",
     "remedy-pcmk-why-maintenance": "When the work is done, end the maintenance with `hbctl maintenance off`",
+    "remedy-alarm-members-edited": "Revert the edit with `hbctl config discard` on {node}",
+    "remedy-config-sync-failed": "Correct that error on {node}, which then tries again by itself",
+    "remedy-alarm-config-needs-operator": "Preview the edit with `hbctl config apply` on {node}, or revert it there "
+    "with `hbctl config discard`",
+    "remedy-why-config-differs": "Wait until all nodes have loaded the change. If that lasts, compare `hbctl config "
+    "history` on the nodes",
     # Failover. With Pacemaker, {repair} is one of the messages "pcmk-repair-..." or another step.
     "remedy-failover-no-standby": "Make another node ready for {group}. Run `hbctl status` there to see what it lacks",
     "remedy-failover-no-votes": "Bring back the nodes that are missing, or add a vote: a node, a witness or a quorum "
@@ -184,6 +201,17 @@ MESSAGES: dict[str, str] = {
     "remedy-health-resource-disabled": "To start it again: `hbctl resource enable {resource} --group {group}`",
     "remedy-alarm-start-slow": "Its log shows whether it is recovering from a crash, and `hbctl group show {group}` "
     "whether a check fails. To interrupt the start, run `hbctl group stop {group}`",
+    "remedy-why-address-no-subnet": "Give {node} an address in that subnet, or name the interface and the netmask of "
+    "the virtual IP",
+    "remedy-why-address-no-prefix": "Give the interface an address in that subnet, or add the netmask to the virtual "
+    "IP",
+    "remedy-why-address-ipv6-off": "Set the sysctl disable_ipv6 of that interface to 0 on {node}",
+    "remedy-why-address-device-down": "Bring that interface up on {node}",
+    "remedy-alarm-disk-missing": "Attach {device} to {node}, and detach any copy of it. If it is attached, run "
+    "`udevadm trigger` there",
+    "remedy-pcmk-alarm-no-primary": "Repair a replica of {group}, or lift what keeps it from being promoted",
+    "remedy-pcmk-alarm-few-primaries": "Repair the other replicas of {group}, or lower its promoted-max",
+    "remedy-alarm-director": "Correct that error on {node}, in {file} or in the kernel's IPVS setup",
     # Maintenance
     "remedy-maintenance-partly-moved": "If {nodes} has the latest data, start the rest there, including any virtual "
     "IP. Otherwise stop that part",
@@ -192,6 +220,8 @@ MESSAGES: dict[str, str] = {
     "remedy-maintenance-probing": "If that lasts, check the status action of its resources with `hbctl resource logs`",
     "remedy-maintenance-pending": "Do not touch the service. Confirm a node that is off with `hbctl fence confirm "
     "NODE`",
+    "remedy-maintenance-adopting": "Restore quorum, the state disk or the service, whichever is at fault. The "
+    "maintenance then ends by itself",
     # DRBD
     "remedy-why-replica-unconfirmed": "To promote it anyway, run `hbctl drbd promote {group}` on {replica_node} while "
     "that node is not in standby",
@@ -207,4 +237,11 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-drbd-not-in-sync": "Find the cause in the kernel log of {node}",
     "remedy-alarm-drbd-blocks-differ": "Find out why blocks differ, then resync them with `drbdadm disconnect` and "
     "`drbdadm connect`",
+    "remedy-alarm-drbd-no-eligible-node": "Bring back the node with the latest data, and let DRBD reconnect",
+    "remedy-alarm-drbd-suspended": "Restore the replication link of {resource}, or the fencing of its peer",
+    "remedy-alarm-drbd-promotion-waits": "Restore the replication link of {resource}, and check that its peer is not "
+    "primary",
+    "remedy-alarm-drbd-unknown": "Check with `drbdsetup status` on {node} that DRBD's module and tools work",
+    "remedy-alarm-drbd-config": "Correct the error that `drbdadm dump` shows for {resource} on {node}",
+    "remedy-health-drbd": "Check the disk and the replication link of {resource} on {node}",
 }
