@@ -203,6 +203,15 @@ def cut_before_command(text: str) -> str:
     return _apply("@before-command", text=text)
 
 
+def cut_from_command(text: str) -> str:
+    """Return the part of a message that `cut_before_command` leaves out."""
+    return _apply("@from-command", text=text)
+
+
+def _from_command(args: Mapping[str, str]) -> str:
+    return args["text"].removeprefix(_before_command(args)).lstrip(".;。； ")
+
+
 def _before_command(args: Mapping[str, str]) -> str:
     head = args["text"].partition("`hbctl ")[0]
     return head[: max((match.start() for match in _CLAUSE_END.finditer(head)), default=0)]
@@ -225,6 +234,7 @@ _OPERATIONS: dict[str, Callable[[Mapping[str, str]], str]] = {
     "@rest": _after_first_sentence,
     "@without-subject": _without_subject,
     "@before-command": _before_command,
+    "@from-command": _from_command,
 }
 
 

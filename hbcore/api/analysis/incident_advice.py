@@ -27,6 +27,7 @@ from hbcore.api.analysis.incident_findings import (
     get_diagnosis,
     get_name,
     get_nested_code,
+    split_quoted_advice,
     to_message,
 )
 from hbcore.api.analysis.refusals import omit_refused
@@ -89,7 +90,7 @@ class Adviser:
         return [self._withhold_if_refused(action) for action in actions]
 
     def list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
-        """Return the secondary actions, and each alarm's remedy unless an action already covers it."""
+        """Return the secondary actions, and each alarm's remedy and quoted advice unless an action covers them."""
         steps = []
         for action in actions[1:]:
             if action.command in action.text.text:
@@ -112,6 +113,9 @@ class Adviser:
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
             if remedy and not is_repeated and not (has_cleanup and finding.code in FAILURE_ACCOUNTS):
                 steps.append(remedy)
+            quoted = omit_refused(self._status, split_quoted_advice(finding.problem.coded)[1])
+            if quoted and finding.alarm is not None and not any(quoted in item.text.text for item in actions):
+                steps.append(quoted)
         return [to_message(step) for step in dict.fromkeys(steps)]
 
     def _find_remedy(self, text: str) -> str:

@@ -25,7 +25,7 @@ from hbcore.api.analysis.outages import Outage, find_outages
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
-from hbcore.messages.coded_text import DataArgument, coded, get_argument, ref_of
+from hbcore.messages.coded_text import DataArgument, coded, cut_before_command, cut_from_command, get_argument, ref_of
 from hbcore.messages.short_names import build_short_names
 
 FAILURES_COUNTED = "failures-counted"
@@ -194,6 +194,15 @@ def get_diagnosis(alarm: Alarm) -> str:
     if alarm.code not in ("alarm-no-heartbeat", "alarm-link"):
         return ""
     return get_argument(alarm.coded, "reason") or ""
+
+
+def split_quoted_advice(text: str) -> tuple[str, str]:
+    """Split an alarm into its facts and the advice of an error that it quotes, which may be "".
+
+    No alarm cites a command itself, so any command comes from such an error.
+    """
+    facts = cut_before_command(text) if "`hbctl " in text else ""
+    return (facts, cut_from_command(text)) if facts else (text, "")
 
 
 def list_named_nodes(finding: Finding) -> list[str]:

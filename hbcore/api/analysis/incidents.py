@@ -32,6 +32,7 @@ from hbcore.api.analysis.incident_findings import (
     ClusterIndex,
     get_name,
     get_nested_code,
+    split_quoted_advice,
     to_message,
 )
 from hbcore.api.analysis.incident_grouping import Grouping
@@ -85,7 +86,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
     def key_details(self) -> list[HealthProblem]:
         """The `details` for a person to read: those that repeat neither another detail, the effect nor the advice.
 
-        Those that say the same about several groups become one.
+        Those that say the same about several groups become one. Advice that an alarm quotes is left to the steps.
         """
         details = self.details
         if sum(item.code in UNAVAILABLE_CODES for item in details) == 1:
@@ -99,7 +100,13 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
             is_failure_event = item.code in FAILURE_EVENTS and item.state == "ok"
             if not (is_failure_event and error and any(error in other.text for other in selected)):
                 selected.append(item)
-        return _merge_groups(selected)
+        return _merge_groups([self._omit_quoted_advice(item) for item in selected])
+
+    def _omit_quoted_advice(self, item: HealthProblem) -> HealthProblem:
+        facts, advice = split_quoted_advice(item.coded)
+        if not advice or all(alarm.text != item.text for alarm in self.alarms):
+            return item
+        return HealthProblem(state=item.state, code=item.code, subject=item.subject, text=facts)
 
 
 def _merge_groups(details: Sequence[HealthProblem]) -> list[HealthProblem]:

@@ -693,3 +693,14 @@ def test_standby_that_sees_only_heartbeats_does_not_advise_online_during_a_faili
     status = status_of(standby)
     assert status is not None and status.groups[0].state == "stopping"
     assert check_incidents(status)[0].action.action is None
+
+
+def test_advice_of_a_quoted_error_follows_the_next_action() -> None:
+    error = coded("members-edited", listed="a, b", members="a, b, c")
+    status = replace(
+        status_with_lost_nodes(list("abc"), {}), alarms=[raised("alarm-members-edited", "a", "a", error=error)]
+    )
+    (incident,) = check_incidents(status)
+    (detail,) = incident.key_details
+    assert detail.text.endswith("differs from the committed one (a, b, c)")
+    assert [step.text.partition(",")[0] for step in incident.further_steps] == ["Change it with `hbctl node add`"]
