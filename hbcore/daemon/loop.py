@@ -140,7 +140,9 @@ class DaemonLoop:
         self._key_holders = KeyHolders(state_dir, Path(hello.config_dir))
         self._inputs.former_key_holders = self._key_holders.former_members
         self._history = HistoryStore(hello.node, state_dir, self._runtime)
-        self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
+        self._event_log = EventLog(
+            hello.node, config.logfile, self._on_event, config.display_names, get_identity=self._get_group_identity
+        )
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
         self._split_brains = SplitBrainMonitor(state_dir, self._event_log.write, self._tasks.spawn)
@@ -424,6 +426,9 @@ class DaemonLoop:
         device = derive_watchdog_policy(state.config).device
         if device and not state.is_witness and await asyncio.to_thread(load_softdog, device):
             self._event_log.write(LogEvent("softdog-loaded", (("device", device),), about=self._hello.node))
+
+    def _get_group_identity(self, group: str) -> str | None:
+        return self._engine.state.overrides.identities.get(group)
 
     def _name_groups(self) -> None:
         """Update the names in events and hooks. A removed group keeps its name until the next change."""

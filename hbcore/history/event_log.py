@@ -33,6 +33,8 @@ from hbcore.model.keys import RELOAD_RESULT_CODES
 from hbcore.trusted_paths import open_path
 
 MAX_EVENTS = 2000
+# An outage across a change of the first resource begins and ends with these events, whose subjects then differ.
+_IDENTIFIED_CODES = ("group-stopping", "group-stopped", "group-started", "start-failed")
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
 ALARM_ACK_CODE = "alarm-acknowledged"  # an operator acknowledged an alarm
 MAX_ACKS = 100
@@ -58,10 +60,12 @@ class EventLog:
         on_event: Callable[[ClusterEvent], None],
         display_names: Mapping[str, str] | None = None,
         program: str = "hbcored",
+        get_identity: Callable[[str], str | None] = lambda _: None,
     ) -> None:
         """Create an empty log.
 
         `on_event` is called with every new event, including those of peers. `program` is the name in each log line.
+        `get_identity` returns the `id` of a group, which outlasts a change of its first resource.
         """
         self.events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self.failures: dict[tuple[str, str], str] = {}
@@ -69,6 +73,7 @@ class EventLog:
         self._peer_events: dict[str, deque[ClusterEvent]] = {}  # by node
         self.node = node
         self._program = program
+        self._get_identity = get_identity
         self.display_names = dict(display_names or {})
         self._path = Path(logfile) if logfile else None
         self._log_file = async_writer.AsyncWriter(self._append_to_file, self._format_dropped_line)
@@ -109,6 +114,8 @@ class EventLog:
         args = {"node": self.node, **name_groups(entry.code, entry.args, self.display_names)}
         if f"cause-{args.get('why')}" in CATALOG:  # the engine passes the cause as a code
             args["why"] = coded(f"cause-{args['why']}")
+        if entry.code in _IDENTIFIED_CODES and (identity := self._get_identity(entry.about)):
+            args["identity"] = identity
         return coded(entry.code, **args)
 
     def _store(self, event: ClusterEvent, events: deque[ClusterEvent]) -> None:

@@ -36,6 +36,7 @@ DataArgument = Literal[
     "device",
     "error",
     "group",
+    "identity",
     "last",
     "node",
     "nodes",

@@ -135,6 +135,7 @@ class OutageStep(Struct, frozen=True):
         silence_s: For "lost", the time since the node's last heartbeat; 0 if that is unknown, as with Pacemaker.
         last_resource: For a failed stop and Pacemaker's operations, the group's last enabled resource at that time.
         title: With hbcored, the group's display name at that time.
+        identity: With hbcored, the group's `id`, if the event has it.
         is_confirmation: For "fenced", an operator has confirmed that the node is off.
     """
 
@@ -149,6 +150,7 @@ class OutageStep(Struct, frozen=True):
     silence_s: float = 0.0
     last_resource: str = ""
     title: str = ""
+    identity: str = ""
     is_confirmation: bool = False
 
 
@@ -337,6 +339,7 @@ def _convert_group_event(event: ClusterEvent) -> OutageStep:
         text=str(get_argument(message, "why") or event.text),
         last_resource=str(get_argument(message, "last") or ""),
         title=str(get_argument(message, "group") or ""),
+        identity=str(get_argument(message, "identity") or ""),
     )
 
 
@@ -435,11 +438,13 @@ class _Replay:
     def _get_history(self, step: OutageStep) -> _GroupHistory:
         """Return the history of the step's group.
 
-        A new first resource gives a group another ID while it is omitted. Its name shows that it is the same group.
+        A new first resource gives a group's events another subject while it is omitted. Its `id` shows that it is the
+        same group, and so does its name, which is all that the events of 1.0.0 have.
         """
         if step.title and step.kind in ("running", "start-failed"):
             for group, history in self._histories.items():
-                if any(item.reason == "omitted" and item.title == step.title for item in history.steps):
+                omissions = (item for item in history.steps if item.reason == "omitted")
+                if any(item.title == step.title or "" != item.identity == step.identity for item in omissions):
                     self._histories[step.group] = self._histories.pop(group)
                     break
         return self._histories.setdefault(step.group, _GroupHistory())

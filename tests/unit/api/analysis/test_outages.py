@@ -15,6 +15,7 @@ from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.history.event_log import EventLog
 from hbcore.messages.coded_text import coded
+from hbcore.model.effects import LogEvent
 from tests.support.tui.shop import shop_status
 
 WEB = "192.168.100.100"
@@ -286,3 +287,21 @@ def test_pacemaker_node_loss_is_a_lower_bound(is_loss_logged: bool) -> None:
     ]
     current = status(56.0, "started", "node2", kind="group", lost=True)
     assert summarize(events, current) == [("node-lost", 50.0 if is_loss_logged else 53.0, 55.0, True)]
+
+
+def test_group_without_a_name_keeps_its_outage_across_a_new_first_resource() -> None:
+    other = "192.168.100.105"
+    log = EventLog("node1", None, lambda _: None, get_identity={WEB: "site", other: "site"}.get)
+    for code, group in (
+        ("group-stopping", WEB),
+        ("group-started", other),
+        ("group-stopping", other),
+        ("group-started", WEB),
+    ):
+        why = (("why", "omitted"),) if code == "group-stopping" else ()
+        log.write(LogEvent(code, (("group", group), *why), about=group))
+    events = [replace(item, at=at) for item, at in zip(log.events, (100.0, 102.0, 200.0, 203.0), strict=True)]
+    assert summarize([STARTED, *events], RUNNING) == [
+        ("restart", 100.0, 102.0, False),
+        ("restart", 200.0, 203.0, False),
+    ]
