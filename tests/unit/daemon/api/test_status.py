@@ -357,20 +357,24 @@ def test_standby_says_what_heartbeats_show_about_an_owner_that_does_not_start(
     assert list_reason_codes(node) == [*causes, "why-owner-waits"]
 
 
-def test_node_that_has_stalled_names_the_silent_owner() -> None:
-    node = non_owner_node()
-    node.now += node.config.timing.deadtime_ns  # it has not read its sockets since, so the peer is not lost yet
-    assert list_reason_codes(node) == ["why-owner-silent"]
+@pytest.mark.parametrize("witnesses", [1, 0])
+def test_node_that_has_stalled_names_the_silent_owner(witnesses: int) -> None:
+    sim = MajoritySim(database_config(3, witnesses=witnesses))
+    node = sim.node(3)
+    sim.node(1).power_off()
+    sim.world.run(0.2)
+    node.freeze()  # the stall postpones the loss of node1, but not the expiry of its report
+    sim.world.run(0.5)
+    node.thaw()
+    codes: list[str] = []
+    for _ in range(12):
+        sim.world.run(0.05)
+        assert node.engine is not None
+        codes += [reason.code for reason in build_status(node.engine, StatusInputs(), node.now).groups[0].reasons]
+    assert "why-owner-silent" in codes and "why-left-to-peer" not in codes, codes
 
 
-def test_witness_names_the_silent_owner_during_a_stall() -> None:
-    sim = MajoritySim(database_config(3, witnesses=1))
-    witness = sim.node(3)
-    assert witness.engine is not None
-    status = build_status(witness.engine, StatusInputs(), witness.now + 2 * witness.config.timing.deadtime_ns)
-    assert "node1" in status.groups[0].reasons[0].text
-
-
+@pytest.mark.system
 def test_failback_to_the_second_choice_does_not_name_the_preferred_node() -> None:
     config = database_config(3)
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
