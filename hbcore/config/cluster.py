@@ -149,6 +149,7 @@ def _check_members(
     """Check the witnesses, the voting and the fenced nodes against a valid node list. Return the witnesses."""
     witnesses = members.resolve_witnesses(parsed.yaml.witnesses, nodes, yaml_report)
     members.check_voting(parsed.ha_cf.nodes, witnesses, parsed.ha_cf.links, len(parsed.groups), ha_report)
+    members.check_name_room(parsed.ha_cf.nodes, len(parsed.groups), ha_report)
     for device in parsed.yaml.fencing:
         if device.node not in nodes:
             members.report_unknown_node(device.node, nodes, device.location.line, yaml_report)

@@ -6,12 +6,15 @@ and their links are suitable for majority voting. Each problem is reported once,
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.model.config import LinkConfig, Media
-from hbcore.model.heartbeat import MAX_NODES, max_groups
+from hbcore.model.heartbeat import GROUP_BYTES, MAX_NODES, max_groups
 from hbcore.suggestions import find_closest
+
+ROOMY_NAME_CHARS = 30  # with such node names, an override fits beside the largest permitted number of groups
 
 MIN_NODES = 2
 MAX_CLUSTER_NODES = MAX_NODES
@@ -91,6 +94,20 @@ def build_preference_order(
     return tuple(
         dict.fromkeys((preferred_node, *(entry.word for entry in prefer), *(n for n in nodes if n not in witnesses)))
     )
+
+
+def check_name_room(nodes: Sequence[LocatedWord], group_count: int, report: ProblemReport) -> None:
+    """Refuse node names that would leave no room for an override beside the groups of a heartbeat.
+
+    The nodes could then never agree on their overrides. An override names up to two nodes: its own and its author's.
+    """
+    longest = max(nodes, key=lambda node: len(node.word), default=None)
+    if longest is None or group_count > max_groups(len(nodes)):  # that is an error already
+        return
+    excess_bytes = 2 * max(len(longest.word) - ROOMY_NAME_CHARS, 0)
+    limit = max_groups(len(nodes)) - math.ceil(excess_bytes / GROUP_BYTES)
+    if group_count > limit:
+        report.refuse(longest.line, "node-name-no-room", node=longest.word, limit=limit, length=ROOMY_NAME_CHARS)
 
 
 def check_voting(

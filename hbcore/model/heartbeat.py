@@ -31,6 +31,7 @@ MAX_REASON = 120
 MAX_CONFIG_VERSION = 2**29 - 1
 AGE_MAX_MS = 65535
 NOT_APPLIED = 0  # replaces a group's digest while its resources may still run under an older definition
+GROUP_BYTES = 18  # of one group in a heartbeat
 MAX_BYTES = 1419  # fits in one Ethernet frame with room for the signature
 
 
@@ -57,7 +58,7 @@ def max_groups(nodes: int) -> int:
     A heartbeat needs 15 bytes per echo, 18 bytes per group, `NodeReport.departures`, and at most 251 further bytes.
     """
     departures_bytes = 1 if nodes <= 7 else 5  # msgpack fits seven bits into one byte
-    return min(MAX_GROUPS, (MAX_BYTES - 251 - departures_bytes - 15 * (nodes - 1)) // 18)
+    return min(MAX_GROUPS, (MAX_BYTES - 251 - departures_bytes - 15 * (nodes - 1)) // GROUP_BYTES)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:

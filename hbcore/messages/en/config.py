@@ -369,6 +369,8 @@ HARESOURCES = {
     "distinguish them: change the first resource of one group",
     "too-many-groups-for-nodes": "{groups} groups exceed the maximum of {limit} for {count} nodes: merge related "
     "groups in haresources",
+    "node-name-no-room": "with a node name as long as {node}, heartbeats have room for only {limit} groups: merge "
+    "related groups in haresources, or use names of up to {length} characters",
     "too-many-groups": "more than {limit} groups: merge related groups into one line",
     "group-exclusivity": "group {group} is {exclusivity}: {reason}",
     "group-exclusivity-assumed": "group {group} is {exclusivity}: {reason}. If a brief overlap is harmless, run "
