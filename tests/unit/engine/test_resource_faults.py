@@ -63,6 +63,7 @@ def test_group_is_monitored_after_a_restart_although_its_standby_fails_to_probe_
     sim.run(5)
     _, database, _ = get_group(sim, 1).lifecycle.resources
     assert nodes_running(sim) == ["node1"] and not database.failures
+    assert get_group(sim, 1).phase is GroupPhase.FOUND, "it cannot be adopted"
     sim.node(1).kernel.services.discard(DB)
     sim.run(25)
     assert database.failures
