@@ -403,7 +403,11 @@ class GroupLifecycle:
 
     @property
     def _is_starting_service(self) -> bool:
-        return any(entry.state is ResourcePhase.STARTING and entry.resource.is_service for entry in self.resources)
+        """True while a service starts. A route does not count: its start is brief, and follows its address."""
+        return any(
+            entry.state is ResourcePhase.STARTING and entry.resource.is_service and not entry.resource.is_route
+            for entry in self.resources
+        )
 
     @property
     def _is_incomplete(self) -> bool:
