@@ -377,7 +377,7 @@ def test_node_that_has_stalled_names_the_silent_owner(witnesses: int) -> None:
 @pytest.mark.system
 def test_failback_to_the_second_choice_does_not_name_the_preferred_node() -> None:
     config = database_config(3)
-    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True, failback_delay_ns=4 * SECOND),)))
     first, second, third = sim.world.machines
     assert second.run_command("standby", "node2") == ""
     sim.run(0.5)
@@ -386,6 +386,12 @@ def test_failback_to_the_second_choice_does_not_name_the_preferred_node() -> Non
     assert first.run_command("group-restart", group=DB[0]) == ""
     sim.world.run(15)
     assert sim.owners(DB[0]) == ["node3"] and third.engine is not None
+    for _ in range(120):  # until the backoff of node1 has ended, and only its earlier failure keeps the group away
+        if build_status(third.engine, StatusInputs(), third.now).groups[0].reasons[0].code.endswith("failed-earlier"):
+            break
+        sim.world.run(1)
+    else:
+        pytest.fail("node1 has not become eligible")
     assert second.run_command("online", "node2") == ""
     sim.world.run(0.3)
     texts = set()
