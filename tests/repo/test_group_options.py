@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import shutil
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -21,7 +22,7 @@ from hbcore.messages import CATALOG
 from hbtui.widgets.form import Form
 from hbtui.wizard import fields
 from hbtui.wizard.draft import DELAY_SUFFIX, GroupDraft
-from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.config.invalid_configs import BASE, SCRIPTS, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -38,10 +39,11 @@ def write_group(option: GroupOption, directory: Path) -> AdminContext:
         "drbd": "drbddisk::r0",
         "filesystem": disk,
         "exclusive": disk,
-        "database": f"{disk} systemd:mariadb",
+        "database": f"{disk} mariadb",
     }.get(option.needs, "")
     resources = f"node1 {GROUP}/24/eth0 {storage}\n"
     path = write_config(directory / "ha.d", {**BASE, "haresources": resources, "hbcore.yaml": YAML})
+    shutil.copy(path / "resource.d" / SCRIPTS[0], path / "resource.d/mariadb")  # this host need not have its unit
     return AdminContext(config_dir=path, local_only=True)
 
 
