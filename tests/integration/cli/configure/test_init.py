@@ -242,7 +242,7 @@ def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, .
 
 
 def test_shared_disk_of_a_new_pair_waits_for_proof(place: Path) -> None:
-    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--service=Filesystem::/dev/sdb1::/srv::ext4")
+    result = hbctl("config", "init", str(place), "--service=Filesystem::/dev/sdb1::/srv::ext4", *BASIC_ARGS)
     assert result.returncode == 0, result
     config = load_config(place, None).config
     assert config is not None and config.fence_method("node1") == "manual"
