@@ -128,7 +128,7 @@ def _resolves(dotted: str) -> bool:
     module = path / f"{parts.pop(0)}.py" if (path / f"{parts[0]}.py").exists() else path / "__init__.py"
     if not parts or parts[0] in _defined_names(module):
         return True
-    imports = (node for node in ast.parse(module.read_text()).body if isinstance(node, ast.ImportFrom))
+    imports = (node for node in ast.parse(module.read_text()).body if isinstance(node, ast.Import | ast.ImportFrom))
     return any(alias.name == parts[0] for node in imports for alias in node.names)
 
 

@@ -514,8 +514,8 @@ class GroupFileEditor:
         added = [lines[group].resources[indexes[item.word]] for item in changed if item in new]
         if "exclusive" not in given.options:
             is_vouched = self._get_declared_exclusivity(lines[group]) == "false"
-            others = [lines[group].resources[indexes[item.word]] for item in changed if item in redirected]
-            self._assume_exclusivity(group, [*added, *others] if is_vouched else added)
+            retargeted = [lines[group].resources[indexes[item.word]] for item in changed if item in redirected]
+            self._assume_exclusivity(group, [*added, *retargeted] if is_vouched else added)
         self._write_profiles(group, added, given)
         is_exclusive = self._will_be_exclusive(lines[group], given)
         policies: dict[int, Policy] = {}

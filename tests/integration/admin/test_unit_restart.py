@@ -11,6 +11,7 @@ import pytest
 
 from hbcore.admin import local_daemon, service
 from hbcore.host.process.instance_lock import PLAIN_RELOAD_ENV, SUCCESSOR_FD_ENV
+from hbcore.paths import LOCK_FILE
 
 STAND_IN = """trap 'printf "%-9s\\n" $NEXT 1<>"$LOCK"; exit' USR1; echo; read line"""
 
@@ -20,7 +21,7 @@ def test_restart_is_repeated_only_if_a_plain_reload_has_absorbed_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_absorbed: bool
 ) -> None:
     monkeypatch.setattr(local_daemon, "get_status", lambda: None)  # the stand-ins have no API
-    lock = tmp_path / service.LOCK_FILE
+    lock = tmp_path / LOCK_FILE
     with ExitStack() as stack:
 
         def start(successor: int, *, is_plain: bool) -> int:

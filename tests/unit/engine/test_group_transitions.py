@@ -572,12 +572,13 @@ def test_stray_address_is_probed_only_once_the_peer_holds_the_group() -> None:
     assert not cluster.running
 
 
-def test_owner_does_not_take_its_address_for_a_stray_one() -> None:
+def test_owner_of_a_stopped_group_removes_its_address_while_the_peer_still_claims_the_group() -> None:
     cluster = stopped_owner(EXCLUSIVE)
     cluster.report(ownership=OwnershipState.HOLDS, epoch=3)  # it has not yielded yet
     cluster.run(100)
     add_address(cluster)
-    assert cluster.resources_run("status") == []
+    cluster.run(100)
+    assert (cluster.running, cluster.resources_run("start")) == (set(), [])
 
 
 def test_stray_address_that_a_start_has_adopted_causes_no_probe_later() -> None:

@@ -75,7 +75,7 @@ def test_end_of_maintenance_names_a_resource_whose_probe_fails() -> None:
     sim.run(2)
     sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"status"}))
     sim.world.run(6)
-    assert not sim.checker.counts["probe-failed"]
+    assert "probe-failed" not in +sim.checker.counts
     assert sim.node(1).run_command("maintenance-off", "", GROUP) == ""
     sim.world.run(2)
     assert sim.checker.counts["maintenance-adopted"] == sim.checker.counts["probe-failed"] == 1
