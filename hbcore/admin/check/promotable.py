@@ -2,7 +2,7 @@
 
 Such a resource would start as a replica, and its monitor would report success. Several agents declare `promote` but
 also run a single instance, so the decision depends on the agent and its parameters. The tables follow the source of
-resource-agents 4.12, and apply to an agent of that name from any provider.
+resource-agents 4.12 and 4.18, and apply to an agent of that name from any provider.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ REPLICATION_PARAMETERS: dict[str, dict[str, tuple[str, ...]]] = {
     "redis": {"wait_last_known_master": ("false", "no", "off", "0"), "tunnel_port_map": ()},
     "SAPInstance": {"ERS_InstanceName": ()},
     "db2": {},  # HADR is configured in the database, not in the agent
+    "portblock": {},  # outside a promotable clone, its start applies `action`
 }
 ALWAYS_PROMOTABLE = ("galera", "mariadb")  # they call ocf_is_ms only to refuse to start without promotion
 
