@@ -23,7 +23,7 @@ from hbcore.config.mounts import (
 )
 from hbcore.config.storage_order import check_mount_points
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.procfs import list_mounts, read_text
+from hbcore.host.procfs import MountEntry, list_mounts, read_text
 from hbcore.model.config import ClusterConfig, Problem, is_network_share
 from hbcore.suggestions import find_closest
 from hbcore.trusted_paths import find_replaceable, resolve_trusted_links
@@ -87,9 +87,10 @@ def find_problems(
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
         elif mount.directory.rstrip("/") in boot_directories:
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
-    _check_mount_point_links(config, findings)
+    table = list(list_mounts())
+    _check_mount_point_links(config, table, findings)
     _check_device_aliases(config, findings)
-    _check_standby_protection(config, findings)
+    _check_standby_protection(config, table, findings)
     _check_mount_units(config, fstab, findings)
     return findings.finish()
 
@@ -115,9 +116,8 @@ def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemRepo
                 findings.error(group.location.line, "disk-at-boot", device=device, file=fstab)
 
 
-def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> None:
+def _check_mount_point_links(config: ClusterConfig, table: Collection[MountEntry], findings: ProblemReport) -> None:
     """Refuse a link that another user controls, and mount points that conflict through links or ZFS pools."""
-    table = list(list_mounts())
     mounted = {mount.directory for mount in table}  # real paths already, and an access could hang
     shares = {mount.directory for mount in table if mount.fstype in SHARE_PORTS}
     configured = {find_mount_point(item) for group in config.groups for item in (*group.resources, *group.disabled)}
@@ -158,9 +158,9 @@ def _read_untrusted_link(directory: Path, shares: Collection[str]) -> str:
     return ""
 
 
-def _check_standby_protection(config: ClusterConfig, findings: ProblemReport) -> None:
+def _check_standby_protection(config: ClusterConfig, table: Collection[MountEntry], findings: ProblemReport) -> None:
     """Refuse a disk that a standby would not claim because of its name, or would mount at the first access."""
-    automounts = {mount.directory for mount in list_mounts() if mount.fstype == "autofs"}
+    automounts = {mount.directory for mount in table if mount.fstype == "autofs"}
     for group in (group for group in config.groups if group.exclusive):
         for resource in group.resources:
             if resource.filesystem is None or resource.policy.per_node or not is_writable_local_mount(resource):

@@ -23,7 +23,7 @@ from hbcore.config.mounts import (
 )
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import ROOT, read_text
-from hbcore.host.storage.disk_identity import is_overlapping
+from hbcore.host.storage.disk_identity import read_stack
 from hbcore.model.config import ClusterConfig, Problem, Resource
 
 # lvm(8), "Valid names". The other directories belong to drivers and to udev.
@@ -56,10 +56,13 @@ def find_overlapping_disks(config: ClusterConfig, root: Path = ROOT) -> tuple[Pr
         if group.claims_disks and find_mount_point(resource) and not resource.policy.per_node
     ]
     disks = [mount for mount in mounts if mount[2].startswith(DEVICE_DIRS)]
+    stacks = {path: read_stack(path, root) for _, _, path in disks}
     for (owner, first, other), (group, second, path) in itertools.combinations(disks, 2):
+        if group is owner or not stacks[other].overlaps(stacks[path]):
+            continue
         # `mounts.find_problems` rejects two names of one device node.
         is_rejected = first.filesystem and second.filesystem and os.path.realpath(other) == os.path.realpath(path)
-        if group is not owner and not is_rejected and is_overlapping(other, path, root):
+        if not is_rejected:
             findings.refuse(group.location.line, "disk-overlap", device=path, other=other)
     return findings.finish()
 

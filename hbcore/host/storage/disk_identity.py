@@ -11,10 +11,26 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from msgspec import Struct
+
 from hbcore.host.procfs import ROOT, list_directory, read_text
 
 _KERNEL_NAME = re.compile(r"(/dev/(?:sd|vd|xvd)[a-z]+)\d*")  # of a disk or its partition
 _MAPPED_PARTITION = re.compile(r"part(\d+)-")  # how kpartx(8) begins the UUID of a partition
+
+
+class DeviceStack(Struct, frozen=True):
+    """The ID of a block device, and the IDs of that device and of all devices on which it lies."""
+
+    top: str = ""
+    layers: frozenset[str] = frozenset()
+
+    def overlaps(self, other: DeviceStack) -> bool:
+        """True if the devices certainly share data: one is the other, another path to it, or lies on it.
+
+        Two partitions of one disk do not, and neither do two volumes of one volume group.
+        """
+        return self.top in other.layers or other.top in self.layers
 
 
 def is_omitted(path: str, listed: Sequence[str], root: Path = ROOT) -> bool:
@@ -42,15 +58,10 @@ def is_stacked(path: str, root: Path = ROOT) -> bool:
     return any(list_directory(_find_whole_device(_locate(path, root)) / "slaves"))
 
 
-def is_overlapping(first: str, second: str, root: Path = ROOT) -> bool:
-    """True if two block devices certainly share data: one is the other, another path to it, or lies on it.
-
-    Two partitions of one disk do not, and neither do two volumes of one volume group.
-    """
-    one, other = _locate(first, root), _locate(second, root)
-    if not one.exists() or not other.exists():
-        return False
-    return _identify(one) in _list_containers(other) or _identify(other) in _list_containers(one)
+def read_stack(path: str, root: Path = ROOT) -> DeviceStack:
+    """Return the stack of a block device. That of a missing device overlaps with none."""
+    device = _locate(path, root)
+    return DeviceStack(_identify(device), frozenset(_list_containers(device))) if device.exists() else DeviceStack()
 
 
 def _identify(device: Path) -> str:
