@@ -27,7 +27,7 @@ from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_nod
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
-from hbcore.host.storage.config_versions import StoredVersion, VersionStore
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore, read_file_signature
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import (
     SyncAction,
@@ -119,7 +119,7 @@ class ConfigFollower:
         self._log = log
         self._wakeup = asyncio.Event()
         self._signature: object = None
-        self._hosts_signature = _read_hosts_signature()
+        self._hosts_signature = read_file_signature(HOSTS_FILE)
         self._has_hosts_changed = False  # since ha.cf was last found valid
         self._head: StoredVersion | None = None
         self._has_members = False  # the store has an accepted ha.cf
@@ -212,7 +212,7 @@ class ConfigFollower:
 
     def _poll_hosts(self) -> None:
         """Schedule an inspection if /etc/hosts has changed, because the next start resolves ha.cf's names there."""
-        if (signature := _read_hosts_signature()) != self._hosts_signature:
+        if (signature := read_file_signature(HOSTS_FILE)) != self._hosts_signature:
             self._hosts_signature = signature
             self._has_hosts_changed = True
             self._inspection = _Attempt(0.0)
@@ -380,11 +380,3 @@ class ConfigFollower:
             code = "config-partly-applied" if down else "config-applied"
         args = (("version", str(head.number)), ("user", head.by), ("nodes", ", ".join(down)))
         self._log(LogEvent(code, args, kind="config"))
-
-
-def _read_hosts_signature() -> tuple[int, int, int] | None:
-    try:
-        status = HOSTS_FILE.stat()
-    except OSError:
-        return None
-    return status.st_ino, status.st_size, status.st_ctime_ns

@@ -198,6 +198,15 @@ def compute_wire_digest(files: FileContents) -> int:
     return int(compute_shared_digest(files)[:8], 16) or 1
 
 
+def read_file_signature(path: Path) -> object:
+    """Return a value that changes when the file is edited, replaced or removed."""
+    try:
+        status = path.stat()
+    except OSError as error:
+        return error.errno
+    return status.st_ino, status.st_ctime_ns, status.st_size
+
+
 class VersionStore:
     """The version history of the configuration files in `config_dir`."""
 
@@ -239,15 +248,7 @@ class VersionStore:
 
     def read_signature(self) -> list[object]:
         """Return a value that changes when a version is committed or ha.cf or a shared file is edited."""
-        signature: list[object] = []
-        for name in (VERSIONS_DIR, "ha.cf", *SHARED_FILES):
-            try:
-                status = (self.config_dir / name).stat()
-            except OSError as error:
-                signature.append(error.errno)
-            else:
-                signature.append((status.st_ino, status.st_ctime_ns, status.st_size))
-        return signature
+        return [read_file_signature(self.config_dir / name) for name in (VERSIONS_DIR, "ha.cf", *SHARED_FILES)]
 
     def read_version(self, number: int) -> StoredVersion | None:
         """Return a stored version, or None if it is missing or unreadable.
