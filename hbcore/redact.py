@@ -38,7 +38,7 @@ _QUOTED = r""""(?:\\.|[^"\\])*"?|'(?:''|[^'])*'?"""
 _CONFIG_KEY = re.compile(r"""(?<![\w-])([\w-]+)(?:[ \t]{0,9}(=)[ \t]{0,9}|["']?:[ \t]{1,9})""")
 _CONFIG_WORD = re.compile(rf"{_QUOTED}|(?:(?!::[A-Za-z_][\w-]*=)\S)*")  # after "=" in haresources or ldirectord.cf
 _YAML_VALUE = re.compile(rf"{_QUOTED}|(?![{{\[])(?:(?!,\s*[\w-]+:\s|\}}+\s*$).)*")
-# What shows that a command takes a password, and then the password. A path or another option is none.
+# Pairs of patterns: the first identifies the command, and the second captures the password that follows.
 _COMMAND_PASSWORDS = [
     (re.compile(sign), re.compile(password))
     for sign, password in (
@@ -171,7 +171,7 @@ def find_secrets(arguments: Iterable[str]) -> list[str]:
 
 
 def has_command_secret(argv: Sequence[str]) -> bool:
-    """True if a command has a password that `find_secrets` recognizes, or one in the usual form of a common client.
+    """True if a command contains a password that `find_secrets` or a pattern in `_COMMAND_PASSWORDS` recognizes.
 
     A value that a shell will substitute does not count.
     """

@@ -245,8 +245,8 @@ class _AdoptionPlanner:
         if self._placement.is_joining or old_device == device or self._groups[copy.resource.group].accepts_hidden_files:
             return None
         copies = [other for found in self._copies.values() for other in found if other.resource == copy.resource]
-        # A disk that is mounted somewhere is what the service already uses. But a share that replaces another may
-        # seem to be mounted when the old one is.
+        # If the disk is mounted on any node, the service already uses it. This does not apply to a share that replaces
+        # another, because the mount of the old share can be mistaken for the new one.
         is_in_use = any(other.state == "running" and not other.other_device for other in copies)
         if is_in_use and not (old_device and is_network_share(device)):
             return None

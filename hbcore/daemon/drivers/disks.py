@@ -355,7 +355,7 @@ class StandbyClaims:
         self._tasks.restart("mount-units", self._read_mount_units(groups))
 
     async def _read_mount_units(self, groups: Sequence[GroupDef]) -> None:
-        """Protect the disks of mount units too. Only systemd knows which those are."""
+        """Read the device of each mount unit from its unit files, and add it to the protected disks."""
         resources = (item for group in groups if group.exclusive for item in group.resources)
         units = [item for item in resources if not (item.filesystem or item.policy.per_node) and find_mount_point(item)]
         mount_units = {unit.kind: await _read_mount_unit(unit) for unit in units}
