@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 
 import msgspec
 import pytest
@@ -17,6 +18,14 @@ from tests.support.cluster.queries import GROUP, event_codes, last_event_id, unt
 def ip(c: Cluster, node: str, line: str) -> None:
     result = c.run(node, "ip", *line.split())
     assert result.code == 0, result
+
+
+def write_exclusive_group(c: Cluster, nodes: Sequence[str], resources: str) -> None:
+    write_config(c, nodes)
+    for node in nodes:
+        directory = c.directory(node, "config")
+        write_file(directory / "haresources", f"node1 {resources}\n")
+        write_file(directory / "hbcore.yaml", f"schema: 1\ngroups: {{{GROUP}: {{exclusive: true}}}}\n")
 
 
 @pytest.mark.system
@@ -48,12 +57,7 @@ def test_exclusive_group_rides_out_the_loss_of_its_nodes_address() -> None:
     """The commands are those of a network manager. The address names no interface, so it needs the node's own."""
     nodes = NODES[:2]
     with Cluster(nodes=nodes) as c:
-        write_config(c, nodes)
-        for node in nodes:
-            write_file(c.directory(node, "config") / "haresources", f"node1 {GROUP}/24 httpd\n")
-            write_file(
-                c.directory(node, "config") / "hbcore.yaml", f"schema: 1\ngroups: {{{GROUP}: {{exclusive: true}}}}\n"
-            )
+        write_exclusive_group(c, nodes, f"{GROUP}/24 httpd")
         c.start()
         wait_members(c, *nodes)
         c.wait_served(by="node1")
@@ -73,12 +77,7 @@ def test_exclusive_group_that_waits_for_its_subnet_is_critical_on_every_node() -
     """The heartbeats use another interface, and no node can take the group, so nothing else ends the wait."""
     nodes = NODES[:2]
     with Cluster(nodes=nodes) as c:
-        write_config(c, nodes)
-        for node in nodes:
-            write_file(c.directory(node, "config") / "haresources", f"node1 {GROUP}/24 10.0.0.100/24 httpd\n")
-            write_file(
-                c.directory(node, "config") / "hbcore.yaml", f"schema: 1\ngroups: {{{GROUP}: {{exclusive: true}}}}\n"
-            )
+        write_exclusive_group(c, nodes, f"{GROUP}/24 10.0.0.100/24 httpd")
         c.start()
         ip(c, "node1", "link add eth1 up type veth peer name port")
         ip(c, "node1", "link set port up")
