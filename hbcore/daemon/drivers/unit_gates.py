@@ -130,7 +130,7 @@ class UnitGateDriver:
         A standby that shuts down gives up its permits, because it could not revoke them when the maintenance ends.
         """
         maintenance = self._state.maintenance_of(group.name)
-        is_owner = maintenance is not None and maintenance.owner == self._state.node_name
+        is_owner = self._owns_in_maintenance(group.name)
         is_leaving_standby = self._state.membership.leaving and not is_owner and not group.lifecycle.has_run
         if (group.frozen or maintenance is not None) and not is_leaving_standby and not self._lacks_pool(group):
             resources = (*group.definition.resources, *group.definition.disabled)
@@ -146,12 +146,14 @@ class UnitGateDriver:
 
     def _lacks_pool(self, group: Group) -> bool:
         """True if the group needs a ZFS pool of a group that this node neither runs nor owns in maintenance."""
-        for name in self._pool_groups.get(group.name, ()):
-            maintenance = self._state.maintenance_of(name)
-            is_owner = maintenance is not None and maintenance.owner == self._state.node_name
-            if not is_owner and not self._state.groups[name].lifecycle.has_run:
-                return True
-        return False
+        return any(
+            not self._owns_in_maintenance(name) and not self._state.groups[name].lifecycle.has_run
+            for name in self._pool_groups.get(group.name, ())
+        )
+
+    def _owns_in_maintenance(self, name: str) -> bool:
+        maintenance = self._state.maintenance_of(name)
+        return maintenance is not None and maintenance.owner == self._state.node_name
 
     def _get_unit(self, resource: Resource) -> str:
         """Return the resource's unit, or "". That of an init script is known only once a poll has found the script."""
