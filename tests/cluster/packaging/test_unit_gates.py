@@ -192,7 +192,7 @@ def test_unit_with_the_data_of_an_ocf_agent_starts_only_in_maintenance(servers: 
     for server in servers:
         server.run("cp /etc/systemd/system/db.service /etc/systemd/system/mariadb.service")
         server.run("cd /usr/lib/ocf/resource.d && mkdir site && cp heartbeat/Dummy site/mysql")
-    add_group(servers, "ocf:site:mysql --exclusive true", "mariadb")
+    add_group(servers, "ocf:site:mysql --exclusive true --local-data accept", "mariadb")
     assert not any(try_start(server, "mariadb") for server in servers)
     servers[0].run("hbctl maintenance on --yes")
     assert try_start(servers[0], "mariadb")
