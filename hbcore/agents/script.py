@@ -25,7 +25,6 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.orphans import HungOperation, list_session_pids
 from hbcore.agents.output import OutputCapture
 from hbcore.agents.search_path import SEARCH_PATH
-from hbcore.host.procfs import is_on_share
 from hbcore.model.events import OperationOutcome
 from hbcore.trusted_paths import can_be_redirected
 
@@ -79,8 +78,7 @@ def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None
         node: This node's name.
         config_dir: The configuration directory, normally /etc/ha.d.
         logs: The settings "logfile", "debugfile" and "logfacility". Missing or empty ones are not exported.
-            Nor is a file that another user can replace with a link, which a script's `>>` would follow as root,
-            or one on a network share, whose outage would hang every script that logs.
+            Nor is a file that another user can replace with a link, which a script's `>>` would follow as root.
     """
     env = {
         **_BASE_ENV,
@@ -93,7 +91,7 @@ def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None
     }
     for name, key in (("HA_LOGFILE", "logfile"), ("HA_DEBUGLOG", "debugfile"), ("HA_LOGFACILITY", "logfacility")):
         value = logs.get(key)
-        if value and (key == "logfacility" or not (is_on_share(value) or can_be_redirected(Path(value)))):
+        if value and (key == "logfacility" or not can_be_redirected(Path(value))):
             env[name] = value
     return env
 

@@ -78,6 +78,7 @@ from hbcore.host.net import source_routes
 from hbcore.host.process import async_writer, instance_lock, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
+from hbcore.host.procfs import omit_logs_on_shares
 from hbcore.host.services import has_systemd
 from hbcore.host.storage import free_space, node_state
 from hbcore.host.storage.resource_records import RecordStore
@@ -197,7 +198,8 @@ class DaemonLoop:
             get_awaited_disks=lambda: self._scsi_key.awaited_disks,
         )
         search_paths = build_agent_paths(Path(hello.config_dir))
-        env = self._environment = build_environment(hello.node, Path(hello.config_dir), config.log_options)
+        logs = omit_logs_on_shares(config.log_options)
+        env = self._environment = build_environment(hello.node, Path(hello.config_dir), logs)
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
         )
@@ -214,7 +216,7 @@ class DaemonLoop:
             addresses=addresses,
             now_ns=clock.now_ns,
             format_message=coded,
-            logs=config.log_options,
+            logs=logs,
             run_query=capture_output,
             run_director=self._directors.run_operation,
             run_source_address=source_routes.run_operation,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from msgspec import Struct
@@ -55,6 +55,11 @@ def is_on_share(path: str, root: Path = ROOT) -> bool:
                 current, pending = "/" if target.startswith("/") else parent, [*target.split("/"), *pending]
                 links_left -= 1
     return False
+
+
+def omit_logs_on_shares(log_options: Mapping[str, str | None]) -> dict[str, str]:
+    """Return the options without the files on a network share, whose outage would hang every script that logs."""
+    return {key: value for key, value in log_options.items() if value and not is_on_share(value)}
 
 
 def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:

@@ -20,6 +20,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.health_check import SetGroupCheck, SetResourceCheck, TrialResult, TryCheck
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
+from hbcore.host.procfs import omit_logs_on_shares
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig
 from hbcore.paths import get_runtime_dir
 
@@ -73,7 +74,7 @@ def try_check(request: TryCheck, context: AdminContext) -> TrialResult:
         learn_secrets(version, node, context.config_dir)
     pid_dir = get_runtime_dir() / PID_DIR_NAME
     pid_dir.mkdir(mode=0o700, exist_ok=True)
-    environment = build_environment(node, context.config_dir, config.log_options)
+    environment = build_environment(node, context.config_dir, omit_logs_on_shares(config.log_options))
     setup = CheckerSetup(environment, str(pid_dir), expects_http=check.kind is CheckKind.HTTP)
     try:
         result = asyncio.run(run_once(setup, check))

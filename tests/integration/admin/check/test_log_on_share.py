@@ -9,7 +9,7 @@ import pytest
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.agents.script import build_environment
 from hbcore.host import procfs
-from hbcore.host.procfs import MountEntry
+from hbcore.host.procfs import MountEntry, omit_logs_on_shares
 from tests.support.config.invalid_configs import BASE, write_config
 
 
@@ -36,5 +36,6 @@ def test_log_on_a_share_is_refused_without_a_look_at_its_directory(share: Path, 
 
 def test_agents_get_no_log_on_a_share(share: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(procfs, "list_mounts", lambda root: [MountEntry("/etc", "nfs4", "files:/", "0:50")])
-    environment = build_environment("node1", share, {"logfile": "/etc/ha-log", "debugfile": "/usr/ha-debug"})
+    logs = omit_logs_on_shares({"logfile": "/etc/ha-log", "debugfile": "/usr/ha-debug"})
+    environment = build_environment("node1", share, logs)
     assert "HA_LOGFILE" not in environment and environment["HA_DEBUGLOG"] == "/usr/ha-debug"
