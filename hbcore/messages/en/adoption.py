@@ -26,7 +26,8 @@ MESSAGES = {
     "every node first",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "alarm-unit-helper": "{helper} can start on {node} while {unit} runs on another node",
-    "alarm-unit-order": "{unit} is ordered after hbcored on {node}, so a reboot could skip the stop of the groups",
+    "alarm-unit-order": "{unit} is ordered after hbcored on {node} (see {other}), so a reboot could skip the stop of "
+    "the groups",
     "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node",
     "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not "
     "in effect",
