@@ -154,8 +154,9 @@ def format_plan(plan: ActionPlan, colorize: Colorizer, display_names: Mapping[st
         return [format_message("show-refused", text=plan.refusal.text)]
     if plan.unchanged is not None:
         return [format_message("show-unchanged", text=plan.unchanged.text)]
+    command = "hbctl undo" if plan.action == "undo" else plan.command  # an encoded ID means nothing to a reader
     lines = [
-        format_message("show-plan", command=plan.command or plan.action),
+        format_message("show-plan", command=command or plan.action),
         *format_effects(plan.effects, colorize, display_names),
     ]
     if not plan.effects:
