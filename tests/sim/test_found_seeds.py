@@ -16,6 +16,7 @@ SEEDS = {
     "services that start at boot keep a maintenance from ending": ("lasting", 1550039),
     "an adopted group waits for standbys that cannot be probed": ("lasting", 930349),
     "a new daemon finds a failed stop without its agent": ("lasting", 1381),
+    "a found primary waits for the failing stop of its dependent": ("lasting", 216),
     "an agent returns when a failing stop ends": ("edits", 1150238),
     "a service dies while its status hangs": ("edits", 690175),
     "a standby is undone while its group stops": ("edits", 1973),

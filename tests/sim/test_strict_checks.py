@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hbcore.engine import controller, idle_groups
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
 from hbcore.engine.policy import eligibility, fence_causes, fence_turns, fencing, home, maintenance
 from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
@@ -387,8 +387,9 @@ def test_start_after_an_ignored_monitor(monkeypatch: pytest.MonkeyPatch) -> None
     assert run(world, 12) == {"O"}
 
 
-def test_group_that_is_never_adopted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_group_that_is_neither_adopted_nor_monitored(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start()
+    monkeypatch.setattr(GroupLifecycle, "_watch_found_resources", lambda *_: [])
     monkeypatch.setattr(controller, "_start", lambda *_: None)
     world.machines[0].kill_daemon()
     assert run(world, 25) == {"W"}

@@ -71,8 +71,9 @@ async def test_director_error_is_shown() -> None:
 
 async def test_tab_is_hidden_without_a_load_balancer() -> None:
     async with running_tui(NARROW) as tui:
+        assert "Balancer" not in tui.text
         await tui.press("7")
-        assert tui.app.view.ID == "overview" and "Balancer" not in tui.text
+        assert tui.app.view.ID == "overview" and "The tab Balancer is hidden" in tui.text
 
 
 async def test_empty_table_is_repainted_when_only_its_placeholder_changes() -> None:

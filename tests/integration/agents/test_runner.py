@@ -82,7 +82,7 @@ async def test_load_balancer_stops_although_its_file_is_gone(place: RunnerSandbo
     assert (await run(1, balancer, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
     assert (await run(2, balancer, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK
     assert (await run(3, balancer, "status", TIMEOUT_NS)).outcome is OperationOutcome.NOT_INSTALLED
-    assert (await run(4, balancer, "start", TIMEOUT_NS)).outcome is OperationOutcome.FAILED
+    assert (await run(4, balancer, "start", TIMEOUT_NS)).outcome is OperationOutcome.NOT_INSTALLED
 
 
 async def test_resource_d_takes_precedence_and_each_class_has_its_own_status_rules(place: RunnerSandbox) -> None:

@@ -87,6 +87,7 @@ def test_delta_covers_every_status_field() -> None:
     """A new status field must be added to `StatusDelta` or listed here as excluded."""
     excluded = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending", "applying"}
     excluded |= {"local_settings", "reconciling"}  # only configuration changes read these
+    excluded |= {"refusals"}  # they filter advice, which is given only for the present
     excluded |= {"other_partitions"}  # the history has a node's own status, not the merged view
     assert (
         set(ClusterStatus.__struct_fields__) - excluded

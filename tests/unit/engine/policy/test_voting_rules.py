@@ -161,21 +161,31 @@ def test_former_owner_claims_its_group_back_at_once_only_as_the_last_healthy_nod
     cluster.step(CheckChanged("httpd0", "http", passing))
     cluster.pause(6)
     cluster.run(100)
-    cluster.command(CommandVerb.STANDBY, "node1")
+    cluster.command(CommandVerb.MOVE, "node2", cluster.group.name)
     cluster.report(vote="", unhealthy=not is_peer_healthy)
     cluster.run(100)
     assert cluster.running == set()
-    cluster.command(CommandVerb.ONLINE, "node1")
+    cluster.command(CommandVerb.UNPIN, group=cluster.group.name)
     assert (cluster.vote == "node1") is claims
 
 
 def test_former_owner_of_a_group_without_checks_leaves_it_to_its_peers_for_a_while() -> None:
     cluster = elected_owner(WEB)
+    cluster.command(CommandVerb.MOVE, "node2", cluster.group.name)
+    cluster.report(vote="", ready=False)
+    cluster.run(100)
+    cluster.command(CommandVerb.UNPIN, group=cluster.group.name)
+    assert (cluster.vote, cluster.obstacle) == ("", Obstacle.LEFT_TO_PEER)
+
+
+def test_former_owner_claims_its_group_back_at_once_when_its_standby_is_taken_back() -> None:
+    cluster = elected_owner(WEB)
     cluster.command(CommandVerb.STANDBY, "node1")
     cluster.report(vote="", ready=False)
     cluster.run(100)
+    assert cluster.running == set()
     cluster.command(CommandVerb.ONLINE, "node1")
-    assert (cluster.vote, cluster.obstacle) == ("", Obstacle.LEFT_TO_PEER)
+    assert cluster.vote == "node1"
 
 
 @pytest.mark.parametrize(
@@ -506,9 +516,8 @@ def test_frozen_instance_is_not_adopted_on_the_election_from_before_the_maintena
 @pytest.mark.parametrize("has_started", [True, False], ids=["successor has started", "successor has not"])
 def test_former_owner_claims_at_once_only_after_its_handover_has_ended(has_started: bool) -> None:
     cluster = elected_owner(WEB)
-    cluster.command(CommandVerb.STANDBY, "node1")
+    cluster.command(CommandVerb.MOVE, "node2", cluster.group.name)
     cluster.report(**IDLE)
-    cluster.command(CommandVerb.ONLINE, "node1")
     cluster.report_running("node2", epoch=2)
     cluster.report("node2", state=GroupRunState.STARTED if has_started else GroupRunState.STARTING)
     cluster.run(100)
