@@ -650,6 +650,8 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase in STOPPABLE_PHASES:
         if group.is_owner:
             group.log.add("group-stopping", kind="stop", why=Blocker.LEAVING)
+        elif not group.exclusive:  # no peer waits for the stop of a node that has no claim
+            group.lifecycle.removing_addresses = True
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, Blocker.LEAVING)
     elif group.phase is GroupPhase.IDLE and group.is_owner:
         _release(state, group, now_ns)
