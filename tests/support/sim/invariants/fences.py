@@ -144,7 +144,8 @@ class FenceChecker:
         record = history.nodes[target]
         if not record.failed_stops and history.has_synchronized(target, fencer, record.failed_stop_ns):
             return "is in contact and has no failed stop"
-        if node in fencer.config.witnesses:
+        # Forced quorum waits for every absent node, because a witness could give another server a majority.
+        if node in fencer.config.witnesses and not (fencer.engine and fencer.engine.state.quorum_forced):
             return "is a witness"
         if all(self._commands.forbids_start(fencer, group.name) for group in fencer.config.groups):
             return "keeps no group from starting"
