@@ -12,7 +12,7 @@ from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.overrides import LOST_DIGEST_MASK
-from hbcore.engine.policy import arp_trust, fence_causes, fencing, replication, two_node
+from hbcore.engine.policy import arp_trust, dependents, fence_causes, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ConfigVersion
@@ -74,7 +74,7 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             return _on_probe_finished(state, event, now_ns)
         case OperationFinished():
             for group in state.groups.values():
-                if group.record_result(now_ns, event):
+                if group.record_result(now_ns, dependents.interpret_result(state, group, event)):
                     break
         case SteadyStateBegan():
             state.pulse.steady_state = event

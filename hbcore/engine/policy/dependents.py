@@ -7,9 +7,12 @@ this node, so it is the same for every cluster size. Only `link_groups` changes 
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.state import EngineState
+from hbcore.model.events import OperationFinished, OperationOutcome
 
 # -- Relations ---------------------------------------------------------------------------------------------------------
 
@@ -89,6 +92,17 @@ def holds_exclusive_storage(state: EngineState, group: Group) -> bool:
         primary.exclusive and primary.definition.has_storage and primary.lifecycle.is_changing_services
         for primary in list_primaries(state, group)
     )
+
+
+def interpret_result(state: EngineState, group: Group, event: OperationFinished) -> OperationFinished:
+    """Return the result of an operation, but do not let a missing agent excuse a failed stop over exclusive storage.
+
+    A non-exclusive service would be abandoned, and could still be using that storage when it moves.
+    """
+    is_excuse = event.outcome is OperationOutcome.NOT_INSTALLED and group.lifecycle.has_failed_stop
+    if is_excuse and holds_exclusive_storage(state, group):
+        return replace(event, outcome=OperationOutcome.UNKNOWN)
+    return event
 
 
 def _list_needed(state: EngineState, group: Group) -> list[Group]:

@@ -385,3 +385,11 @@ def test_node_whose_primary_is_blocked_does_not_keep_fencing_for_a_dependent() -
         machine.agents = dict.fromkeys(SERVICES.items(), AgentBehavior(failing=frozenset({"status", "stop"})))
     chain.run(90)
     assert chain.checker.counts["powered off by fencing"] == 1
+
+
+@pytest.mark.system
+def test_dependent_without_its_script_is_not_abandoned_over_exclusive_storage() -> None:
+    sim = Chain((2, 0), exclusive=(DISK,))
+    sim.owner.agents[DB, "db"] = AgentBehavior(is_missing=True)
+    sim.owner.request_shutdown()
+    assert sim.run(60) == ["-app@node1"]
