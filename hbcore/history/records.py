@@ -6,6 +6,7 @@ read the next. 1.0.0 ignores that key.
 Formats:
     1. Until 1.0.0. The lines have no number.
     2. A Pacemaker resource has an `address`. The archives are new.
+    3. The layout of a status has `refusals`.
 """
 
 from __future__ import annotations

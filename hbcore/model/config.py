@@ -535,7 +535,7 @@ class GroupDef(Struct, frozen=True):
     accepts_local_data: bool = False  # its databases need not have their data on its storage
     accepts_hidden_files: bool = False  # a new disk need not have the files that are on its mount point
     accepts_late_mount: bool = False  # a service may precede a mount
-    id: str = ""  # the key of that name in hbcore.yaml; see `hbcore.model.group_identity`
+    id: str = ""  # as written in hbcore.yaml, so it may be empty; see `hbcore.model.group_identity`
 
     @property
     def display_name(self) -> str:
@@ -852,7 +852,7 @@ class ClusterConfig(Struct, frozen=True):
 
     @property
     def display_names(self) -> dict[str, str]:
-        """The display name of each group, by ID."""
+        """The display name of each group, by `GroupDef.name`."""
         return {group.name: group.display_name for group in self.groups}
 
     @property

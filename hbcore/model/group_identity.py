@@ -105,7 +105,7 @@ def find_edit_conflict(
 ) -> EditConflict | None:
     """Return why replacing the `old` groups with the `new` ones could start what is stopped, or move what has a home.
 
-    Nor may the edit add a dependent to a group in maintenance. The result is None if it does none of this.
+    A new ordered dependent of a group in maintenance is a conflict too. The result is None if there is none.
 
     `overrides` are as they are stored, which is by ID. `is_alone` says that no peer takes part. This node may then have
     missed a move, so equal homes prove nothing.

@@ -233,7 +233,7 @@ class OmissionOverride(OverrideBase, frozen=True, tag="omitted"):
 class IdentityOverride(OverrideBase, frozen=True, tag="identity"):
     """The ID that release 1.0.0 has bound to a group, and that no later one sets (`hbcore.model.group_identity`).
 
-    The subject is a hash of the group's first resource and display name.
+    The subject is a hash of the group's first resource and its `name` in hbcore.yaml.
     """
 
     identity: _Name

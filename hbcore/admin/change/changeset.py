@@ -263,7 +263,7 @@ class Changeset(Struct, frozen=True):
         return identities.derive_overrides(head, self.after, self.first_homes, self.restore, author)
 
     def _commits_overrides(self, head: StoredVersion) -> bool:
-        """False for files that hbcored has never run with here. They must not change the homes of a cluster to join."""
+        """False unless hbcored has run here with this directory. A joining node must not change any home."""
         has_run = self.rollout is not None or bool(head.overrides) or node_state.peek(get_state_dir()) != StoredState()
         return has_run and is_host_config(self.store.config_dir)
 

@@ -17,7 +17,7 @@ from hbcore.model.override import Override
 
 
 def write_ids(store: VersionStore, before: FileContents, after: FileContents) -> FileContents:
-    """Return `after` with the keys by which each group keeps its ID, and an added group gets one that has no past.
+    """Return `after` with the `id` keys that keep the ID of each group, and give an added group an unused one.
 
     The IDs that release 1.0.0 has bound to groups are written too. While a node may still run that release, only the
     keys that the edit needs are written, so that most edits remain possible.

@@ -67,7 +67,7 @@ class ClusterHistory(Struct, frozen=True):
 
     Attributes:
         events: The events of all nodes, in chronological order.
-        up: When a node has recorded each group as up, by ID; sorted and disjoint. It is empty unless requested.
+        up: When a node has recorded each group as up, by `GroupStatus.name`; sorted and disjoint. Only if requested.
     """
 
     events: list[ClusterEvent]

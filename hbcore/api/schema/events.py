@@ -158,7 +158,7 @@ class HistorySummary(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
 
     Attributes:
         watched: When the node has recorded the cluster; sorted and disjoint.
-        up: When it has recorded each group as up, by ID. Only the archive "events" has this.
+        up: When it has recorded each group as up, by `GroupStatus.name`. Only the archive "events" has this.
         settled: Some of the times at which all groups were running, so that no outage reaches across them.
         damaged: The records that were skipped.
     """

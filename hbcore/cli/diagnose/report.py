@@ -64,7 +64,7 @@ class Report(msgspec.Struct, frozen=True):
         gaps: The other parts, up to the present. Their outages are unknown.
         damaged_records: How many records were skipped, by node.
         unread_files: The files that have a newer format or cannot be read, by node.
-        incomplete_groups: The IDs of the groups that started too often for each outage to be logged.
+        incomplete_groups: The `GroupStatus.name` of each group that started too often for each outage to be logged.
     """
 
     since: float

@@ -34,7 +34,8 @@ QUARANTINED_ENV = "HBCORE_LOST"  # set by hbcored, which reads the files first, 
 def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | None]:
     """Return the engine's stored state and, if the file was damaged, its quarantine record.
 
-    A missing file yields an empty state, and a damaged one a state that `is_lost`.
+    A missing file yields an empty state. That state `is_lost` if the file is damaged, or if an earlier start has moved
+    it aside and none has been written since.
 
     Raises:
         StateFileError: The file is unreadable, or intact but in a format that this release cannot decode.
