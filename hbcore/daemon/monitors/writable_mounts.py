@@ -56,13 +56,19 @@ class WritableMountMonitor:
         self._groups = groups
         self._directory = directory
         self._mounts: dict[str, _WatchedMount] = {}  # by `Resource.instance_name`
+        self._failed: set[str] = set()  # the mounts that have failed here, and have accepted no write since
 
     async def prepare(self, run: RunOperation) -> None:
-        """Forget a mount that is about to be started or stopped. Call this before an operation."""
+        """Forget a mount that is about to be started or stopped. Call this before an operation.
+
+        One that has failed keeps its record. mount(8) falls back to read-only on a write-protected disk, so the restart
+        would otherwise pass for a repair, and the group would never move to a node that can write.
+        """
         if run.operation == "status" or not find_mount_point(run.resource):
             return
-        with suppress(OSError):
-            (self._directory / run.resource.instance_name).unlink()
+        if run.resource.instance_name not in self._failed:
+            with suppress(OSError):
+                (self._directory / run.resource.instance_name).unlink()
         if (mount := self._mounts.pop(run.resource.instance_name, None)) is not None:
             await mount.probe.close()
 
@@ -83,6 +89,7 @@ class WritableMountMonitor:
             mount.next_probe_ns = clock.now_ns() + MIN_INTERVAL_NS
         marker = self._directory / resource.instance_name
         if found in (WriteResult.WRITTEN, WriteResult.FULL) and found is not mount.result:
+            self._failed.discard(resource.instance_name)
             with suppress(OSError):
                 self._directory.mkdir(mode=0o700, exist_ok=True)
                 marker.touch()
@@ -91,6 +98,7 @@ class WritableMountMonitor:
         # The configuration does not show every mount that is read-only by nature, such as a bind mount of a read-only
         # directory, or an image whose type is detected. Restarting one would stop a healthy group for good.
         if found is WriteResult.IO_ERROR or (found is WriteResult.READ_ONLY and marker.exists()):
+            self._failed.add(resource.instance_name)
             code = "disk-io-error" if found is WriteResult.IO_ERROR else "disk-became-read-only"
             detail = coded(code, directory=directory)
             return OperationFinished(run.op, OperationOutcome.FAILED, detail, clock.now_ns() - began_ns)

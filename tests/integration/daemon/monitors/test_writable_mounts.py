@@ -92,6 +92,21 @@ async def test_file_system_that_was_mounted_read_only_keeps_running(
     assert await owner.run() is RUNNING and owner.list_conditions() == conditions
 
 
+async def test_failed_file_system_that_a_restart_mounts_read_only_fails_again(disk: Path) -> None:
+    owner = Owner(disk)
+    await owner.run()
+    run("mount", "-o", "remount,ro", str(disk))
+    assert await owner.run() is FAILED
+    await owner.run("stop")
+    await owner.run("start")
+    assert await owner.run() is FAILED
+    run("mount", "-o", "remount,rw", str(disk))
+    assert await owner.run() is RUNNING
+    run("mount", "-o", "remount,ro", str(disk))
+    await owner.run("start")
+    assert await owner.run() is RUNNING, "the repair has ended the failure"
+
+
 async def test_healthy_file_system_is_not_written_by_every_monitor(disk: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(writable_mounts, "MIN_INTERVAL_NS", 3600 * SECOND)
     owner = Owner(disk)
