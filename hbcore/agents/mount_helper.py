@@ -206,11 +206,20 @@ def _signal_holders(mounts: Collection[Mount], names: Collection[str]) -> None:
     sockets = {f"socket:[{fields[6]}]" for fields in lines if len(fields) > 7 and _is_below(fields[7], mounts)}
     for pid in {int(name) for name in os.listdir("/proc") if name.isdigit()} - {1, os.getpid()}:
         with suppress(OSError):  # it has exited
-            if _is_holder(pid, mounts, sockets):
+            if _is_holder(_find_live_thread(pid), mounts, sockets):
                 program = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
                 print(f"sending {' '.join(names)} to process {pid} ({program})")
                 for number in signals:
                     os.kill(pid, number)
+
+
+def _find_live_thread(pid: int) -> int:
+    """Return the ID under which /proc shows the process's files. Its own shows none once the main thread has exited."""
+    for thread in sorted(map(int, os.listdir(f"/proc/{pid}/task")), key=lambda thread: thread != pid):
+        with suppress(FileNotFoundError):
+            os.readlink(f"/proc/{thread}/cwd")
+            return thread
+    return pid
 
 
 def _is_holder(pid: int, mounts: Collection[Mount], sockets: Collection[str]) -> bool:

@@ -135,6 +135,17 @@ def test_stop_of_a_bind_mount_ends_every_kind_of_holder_and_nothing_else(host: H
     assert host.list_mounts() == ["source"]
 
 
+def test_stop_ends_a_holder_whose_main_thread_has_exited(host: Host) -> None:
+    disk = host.add_disk()
+    host.require("start", disk, host.data)
+    holder = host.hold(
+        f"import threading; f = open('{host.data}/file', 'w'); threading.Thread(target=signal.pause).start()\n"
+        "print(flush=True); ctypes.CDLL(None).pthread_exit(None)"
+    )
+    host.require("stop", disk, host.data, fast_stop="yes")
+    assert holder.wait(10) == -signal.SIGTERM
+
+
 def test_stubborn_user_of_a_submount_does_not_get_those_of_the_disk_killed(host: Host) -> None:
     disk = host.add_disk()
     host.require("start", disk, host.data)
