@@ -9,6 +9,7 @@ length of the text, even for malicious input.
 from __future__ import annotations
 
 import base64
+import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -63,14 +64,12 @@ class SecretValues:
         self._spellings: dict[str, frozenset[bytes]] = {}  # by value; replaced as a whole, so threads can read it
 
     def add(self, *values: str) -> None:
-        """Mask these values from now on, also as the shell's `set -x` quotes them, percent-encoded and in base64."""
+        """Mask these values from now on, also quoted (`_quote`), percent-encoded and in base64."""
         for value in values:
             if value.strip() and value != MASK and value not in self._spellings:
                 raw = value.strip().encode("utf-8", "replace")
                 encoded = _NOT_URL_SAFE.sub(lambda match: b"%%%02X" % match[0][0], raw)
-                spellings = frozenset(
-                    (raw, raw.replace(b"'", rb"'\''"), b" ".join(raw.split()), encoded, *_encode_base64(raw))
-                )
+                spellings = frozenset((raw, *_quote(raw), b" ".join(raw.split()), encoded, *_encode_base64(raw)))
                 self._spellings = dict([*self._spellings.items(), (value, spellings)][-MAX_KNOWN_SECRETS:])
 
     def clear(self) -> None:
@@ -109,6 +108,14 @@ class SecretValues:
 
 # The secrets that this process has read from files (`hbcore.host.storage.secret_files`) or found in its configuration.
 KNOWN_SECRETS = SecretValues()
+
+
+def _quote(secret: bytes) -> Iterator[bytes]:
+    """Yield a secret as it appears between the quotes of a shell's trace, a structured log or a Python error."""
+    yield secret.replace(b"'", rb"'\''")
+    text = secret.decode()
+    for quoted in (json.dumps(text), json.dumps(text, ensure_ascii=False), repr(text)):
+        yield quoted[1:-1].encode()
 
 
 def _encode_base64(secret: bytes) -> Iterator[bytes]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 
 import pytest
 
@@ -111,6 +112,14 @@ def test_secret_is_masked_in_base64_at_any_offset(prefix: bytes) -> None:
     secrets.add("correct horse")
     encoded = base64.b64encode(prefix + b"correct horse").decode()
     assert len(secrets.mask(encoded).replace("****", "")) <= len(encoded) - 16
+
+
+@pytest.mark.parametrize("secret", ['correct"horse', "correct\\horse", "corr\u00e9ct\\'ho\"rse"])
+def test_secret_is_masked_with_the_escapes_of_json_and_python(secret: str) -> None:
+    secrets = SecretValues()
+    secrets.add(secret)
+    for quoted in (json.dumps(secret), json.dumps(secret, ensure_ascii=False), repr(secret)):
+        assert secrets.mask(quoted)[1:-1] == "****"
 
 
 def test_arguments_are_masked_in_output_unless_they_are_plainly_harmless() -> None:
