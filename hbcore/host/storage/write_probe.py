@@ -35,6 +35,7 @@ class WriteResult(Enum):
 _RESULT_BY_EXIT_CODE: dict[int | None, WriteResult] = {
     0: WriteResult.WRITTEN,
     errno.EIO: WriteResult.IO_ERROR,
+    errno.ENOTCONN: WriteResult.IO_ERROR,  # FUSE's answer to every access once its process has died, as GlusterFS's can
     errno.EROFS: WriteResult.READ_ONLY,
     errno.ENOSPC: WriteResult.FULL,
     errno.EDQUOT: WriteResult.FULL,

@@ -107,6 +107,16 @@ async def test_failed_file_system_that_a_restart_mounts_read_only_fails_again(di
     assert await owner.run() is RUNNING, "the repair has ended the failure"
 
 
+@pytest.mark.skipif(not os.path.exists("/dev/fuse"), reason="the kernel has no FUSE")
+async def test_fuse_mount_whose_process_has_died_fails_its_monitor(disk: Path) -> None:
+    options = "fd=3,rootmode=40000,user_id=0,group_id=0"
+    run("sh", "-c", f'mount --internal-only -t fuse -o {options} volume "$0" 3<>/dev/fuse', str(disk))
+    try:
+        assert await Owner(disk).run() is FAILED
+    finally:
+        run("umount", "--lazy", str(disk))
+
+
 async def test_healthy_file_system_is_not_written_by_every_monitor(disk: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(writable_mounts, "MIN_INTERVAL_NS", 3600 * SECOND)
     owner = Owner(disk)
