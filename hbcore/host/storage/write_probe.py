@@ -36,6 +36,7 @@ _RESULT_BY_EXIT_CODE: dict[int | None, WriteResult] = {
     0: WriteResult.WRITTEN,
     errno.EIO: WriteResult.IO_ERROR,
     errno.ENOTCONN: WriteResult.IO_ERROR,  # FUSE's answer to every access once its process has died, as GlusterFS's can
+    errno.ESTALE: WriteResult.IO_ERROR,  # the server no longer knows what was mounted; only a new mount helps
     errno.EROFS: WriteResult.READ_ONLY,
     errno.ENOSPC: WriteResult.FULL,
     errno.EDQUOT: WriteResult.FULL,

@@ -165,3 +165,11 @@ async def test_late_error_stands_unless_the_next_write_succeeds(
         monkeypatch.setattr(write_probe, "WAIT_S", 60.0)
     assert await probe.run() is expected
     await probe.close()
+
+
+async def test_stale_share_has_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    helper = tmp_path / "helper.py"
+    helper.write_text("import errno, sys\nsys.exit(errno.ESTALE)\n")
+    monkeypatch.setattr(write_probe_helper, "__file__", str(helper))
+    monkeypatch.setattr(write_probe, "WAIT_S", 60.0)
+    assert await WriteProbe(str(tmp_path)).run() is WriteResult.IO_ERROR
