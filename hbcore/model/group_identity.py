@@ -169,8 +169,9 @@ def _check_replacement(dropped: _GroupState, group: _GroupState, *, is_added: bo
     is_held = dropped.is_stopped or dropped.has_home or dropped.is_frozen
     if old.name != new.name:
         shares_address = not {item.ip for item in old.addresses}.isdisjoint(item.ip for item in new.addresses)
-        shares_service = not old.movable_services.isdisjoint(new.movable_services)
-        is_similar = shares_address or shares_service or old.display_name == new.display_name
+        # Arguments do not count, because the same edit may change them. Groups without services differ in nothing else.
+        old_kinds, new_kinds = ({kind for kind, *_ in side.movable_services} or {""} for side in (old, new))
+        is_similar = shares_address or not old_kinds.isdisjoint(new_kinds) or old.display_name == new.display_name
         return NEEDS_ID if is_added and is_held and is_similar else ""
     if is_held or dropped.is_pinned:
         return NEEDS_ID

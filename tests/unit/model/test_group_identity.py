@@ -33,6 +33,11 @@ BINDING = IdentityOverride("f1de932899e9", "10.0.0.1", version=2)
 STOP, PIN, HOME = StopOverride("1"), PinOverride("1", "node2"), HomeOverride("1", "node2")
 
 
+def _split_arguments(name: str) -> tuple[str, tuple[str, ...]]:
+    kind, *args = name.split("::")
+    return kind, tuple(args)
+
+
 def parse(layout: str) -> list[GroupDef]:
     """Build groups from lines such as "FIRST SERVICE... id=ID title=TITLE manual off=SERVICE", separated by commas."""
     groups = []
@@ -42,7 +47,7 @@ def parse(layout: str) -> list[GroupDef]:
         group = GroupDef(
             name,
             (),
-            tuple(Resource(kind, "script", kind) for kind in services),
+            tuple(Resource(name, "script", *_split_arguments(name)) for name in services),
             title=keys.get("title", ""),
             id=keys.get("id", ""),
             takeover_delay_ns=MANUAL_TAKEOVER if "manual" in words else 0,
@@ -101,6 +106,9 @@ def test_chosen_id_is_repeatable_and_has_no_past() -> None:
         ("1 db manual", "2 db", [HOME], NEEDS_ID),
         ("1 off=db", "2 db", [STOP], NEEDS_ID),
         ("1 db title=a", "2 pg title=a", [STOP], NEEDS_ID),
+        ("1 app::1", "2 app::2", [STOP], NEEDS_ID),
+        ("1", "2", [STOP], NEEDS_ID),
+        ("1", "2 web", [STOP], ""),
         ("1 db", "2 web", [STOP], ""),
         ("1 db", "2 db", [PIN], ""),
         ("1 db", "1 db id=a", [PIN], NEEDS_ID),
