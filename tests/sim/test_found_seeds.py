@@ -20,6 +20,7 @@ SEEDS = {
     "a new pulse shuts down with a found address": ("edits", 1403012),
     "forced quorum waits for a witness that has a fence device": ("lifecycle", 488006),
     "a dependent over storage has lost its script": ("lasting", 1891055),
+    "a restart waits for the failing stop of a dependent": ("lasting", 1891189),
     "an agent returns when a failing stop ends": ("edits", 1150238),
     "a service dies while its status hangs": ("edits", 690175),
     "a standby is undone while its group stops": ("edits", 1973),

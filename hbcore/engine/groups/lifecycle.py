@@ -778,8 +778,13 @@ class GroupLifecycle:
         return self._next_standby_probes(now_ns, next_op)
 
     def advance_urgent(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        """Like `advance`, while the group waits for its dependents. Only the addresses of a lost group are removed."""
-        return [] if self.phase in ACTIVE_PHASES else self._next_address_removals(now_ns, next_op)
+        """Like `advance`, while the group waits for its dependents, whose stop may take an hour.
+
+        A group that stays on this node is monitored meanwhile. Only the addresses of a lost group are removed.
+        """
+        if self.phase in ACTIVE_PHASES:
+            return self._next_monitors(self.running, now_ns, next_op)
+        return self._next_address_removals(now_ns, next_op)
 
     def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
         """Probe the resources. The state of a script that is declared to have no status follows from its record."""
