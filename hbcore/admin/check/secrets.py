@@ -112,7 +112,7 @@ def _locate_embedded_secrets(text: str) -> Iterator[int]:
     """Yield the line of each YAML value that contains a secret, such as a hook's command or a check's URL."""
     with contextlib.suppress(yaml.YAMLError):  # the parser reports it
         for token in yaml.scan(text, FileLoader):
-            if isinstance(token, yaml.ScalarToken) and find_secrets(token.value.split()):
+            if isinstance(token, yaml.ScalarToken) and token.start_mark and find_secrets(token.value.split()):
                 yield token.start_mark.line + 1
 
 

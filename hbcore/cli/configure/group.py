@@ -54,7 +54,7 @@ _settings_options = combine_decorators(
 
 
 def _build_settings(**settings: Any) -> GroupSettings:
-    lists = {name: list(settings[name]) for name in ("policy", "resource_check", "check", "meta")}
+    lists: dict[str, Any] = {name: list(settings[name]) for name in ("policy", "resource_check", "check", "meta")}
     given = {key: settings.pop(key) for key in GROUP_OPTIONS}
     options = {key: value for key, value in given.items() if value is not None}
     return GroupSettings(**settings | lists, options=options)

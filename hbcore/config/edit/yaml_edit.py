@@ -228,7 +228,7 @@ def _find_dash(text: str, item: yaml.Node) -> tuple[int, int]:
     """Return the index and the column of the dash that starts an item of a block list."""
     tokens = yaml.scan(text, Loader=FileLoader)
     dashes = [token.start_mark for token in tokens if isinstance(token, yaml.BlockEntryToken)]
-    return max((mark.index, mark.column) for mark in dashes if mark.index < item.start_mark.index)
+    return max((mark.index, mark.column) for mark in dashes if mark and mark.index < item.start_mark.index)
 
 
 def _find_end(node: yaml.Node) -> int:

@@ -28,7 +28,8 @@ def add_bridge(c: Cluster, node: str) -> None:
 
 
 def hotplug_group(c: Cluster, node: str) -> dict[str, Any]:
-    return next(group for group in c.status(node)["groups"] if group["name"] == HOTPLUG_VIP)
+    groups: list[dict[str, Any]] = c.status(node)["groups"]
+    return next(group for group in groups if group["name"] == HOTPLUG_VIP)
 
 
 def runs_group(c: Cluster, node: str) -> bool:

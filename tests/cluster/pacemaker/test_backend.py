@@ -38,7 +38,8 @@ def c() -> Iterator[Cluster]:
 
 
 def website(c: Cluster) -> dict[str, Any]:
-    return next(group for group in status(c)["groups"] if group["name"] == "website")
+    groups: list[dict[str, Any]] = status(c)["groups"]
+    return next(group for group in groups if group["name"] == "website")
 
 
 def test_status_shows_nodes_quorum_links_and_groups(c: Cluster) -> None:

@@ -686,8 +686,8 @@ async def address_is_not_added_if_its_gate_cannot_be_installed() -> None:
         addresses = VipManager(host.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER_VIP), 0, None)]
         with foreign_guard_table():
-            for (outcome, code, args), ip in zip(await addresses.add(both), (VIP, OTHER_VIP), strict=True):
-                assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-guard-failed", ip)
+            for (outcome, code, args), vip in zip(await addresses.add(both), (VIP, OTHER_VIP), strict=True):
+                assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-guard-failed", vip)
                 assert format_message(code, **args)
             assert not await addresses.filter_present({VIP: "", OTHER_VIP: ""})
         assert {result[0] for result in await addresses.add(both)} == {OperationOutcome.OK} and gates.is_silenced(VIP)
