@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-system test-all test-newest newer-debian unit integration sim tui cluster repo stories soak chaos bench kernel61 \
+.PHONY: help venv lint quick test test-system test-all newer-debian unit integration sim tui cluster repo stories soak chaos bench kernel61 \
 	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm check-tag dist publish installed lint-workflow clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
@@ -47,9 +47,6 @@ test-all: ## every test; resumes an unfinished run (ARGS=--fresh or "--stop-afte
 newer-debian: ## test with the unpacked Pacemaker and agents of Debian 13 and unstable (root; ARGS="--suite unstable -k word")
 	@scripts/setup test-all
 	@$(BIN)/python -m tests.tools.newer_debian $(ARGS)
-
-test-newest: ## tier 1 on the newest Python from conda-forge, in a clone of the last commit (needs micromamba)
-	@scripts/test-newest
 
 unit integration sim tui cluster repo: ## run one test folder, including slow tests (ARGS="-k word" selects tests)
 	@scripts/setup test-all

@@ -71,6 +71,7 @@ def tree(tmp_path: Path) -> Path:
     ]
     add_wheel(index, "offers", "1.1", *extra)
     shutil.copytree(ROOT / "scripts", project / "scripts")
+    shutil.copy(ROOT / ".python-version", project)
     (project / "packages.apt").touch()
     (project / "pyproject.toml").write_text(PROJECT)
     (project / "requirements.lock").write_text("\n".join(pins) + "\n")

@@ -150,7 +150,7 @@ set -e
 export PIP_CERT={CA_BUNDLE}
 mkdir /opt/hbtui && tar -x -C /opt/hbtui -f {{}}
 make -C /opt/hbtui venv 2>&1 | grep micromamba
-micromamba create -y -p /opt/hbtui-python -c conda-forge python=3.13
+micromamba create -y -p /opt/hbtui-python -c conda-forge python=3.15
 HBTUI_PYTHON=/opt/hbtui-python/bin/python make -C /opt/hbtui venv
 ln -s /opt/hbtui/.venv/bin/hb* /usr/local/bin/
 hbctl system install service
