@@ -324,15 +324,17 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     """Resume a group whose addresses were removed when its lease expired, or else stop and release it in time.
 
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
+    Nor does one that an operator has stopped.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
     # If none of its resources runs, a newer version delays it as it would a start.
     must_wait = group.lifecycle.busy or (group.lifecycle.stopped and state.is_outdated)
-    if can_start_resources(state, group, now_ns) and not must_wait and not has_had_other_owner:
+    must_stop = has_had_other_owner or not state.is_wanted(group.name)
+    if can_start_resources(state, group, now_ns) and not must_wait and not must_stop:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
-    elif has_had_other_owner or not _may_stay_suspended(state, group, now_ns):
+    elif must_stop or not _may_stay_suspended(state, group, now_ns):
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
 
 
