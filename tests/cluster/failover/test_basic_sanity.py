@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 import time
 from collections.abc import Iterator
@@ -28,7 +27,7 @@ from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowPage
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.queries import read_ha_log, until, write_file
-from tests.support.cluster.source_copy import copy_source
+from tests.support.cluster.source_copy import PYTHON, copy_source
 from tests.support.paths import ROOT
 
 LOCAL_NODE, DUMMY = "vm.xiaofei.com", "dummy"
@@ -57,7 +56,6 @@ FILES = {
 STALL_CODES = ("stalled", "peer-no-heartbeat", "peer-not-seen", "peer-lost")
 REJECTED_LINES = [["ha.cf", "6"], ["ha.cf", "7"], ["ha.cf", "9"], ["haresources", "1"]]
 NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
-PYTHON = "/usr/bin/python3"  # the unprivileged user may have no access to the interpreter that runs the tests
 
 # Start hbcored as an init system would, and record the exit status of each of its processes, including successors.
 INIT = """
@@ -139,13 +137,11 @@ def users() -> list[Any]:
     """Return the (user, deadtime) pairs to test.
 
     Only one uses the original deadtime of 5 s, because the test waits for it twice. Root also tests an unprivileged
-    user if Debian's Python has the same version, and so can import the test dependencies.
+    user.
     """
     if os.geteuid() != 0:
         return [("an ordinary user", 5)]
-    check_version = [PYTHON, "-c", f"import sys; sys.exit(sys.version_info[:2] != {sys.version_info[:2]})"]
-    same_version = Path(PYTHON).exists() and subprocess.run(check_version, check=False).returncode == 0
-    return [("root", 5), *([("an ordinary user", 1)] if same_version else [])]
+    return [("root", 5), ("an ordinary user", 1)]
 
 
 @pytest.fixture(params=users(), ids=lambda param: param[0])

@@ -26,7 +26,7 @@ from tests.support.cluster.lab_checks import (
     snapshot_host,
 )
 from tests.support.cluster.queries import until
-from tests.support.cluster.source_copy import copy_source
+from tests.support.cluster.source_copy import PYTHON, copy_source
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -116,7 +116,7 @@ def test_lab_works_for_an_unprivileged_user(for_all: Path) -> None:
         prefix = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
         code = copy_source(for_all / "copy")
         (code / "hbcore/lab/ha.d/authkeys").chmod(0o644)  # the lab sets mode 600 on the nodes
-        python = "/usr/bin/python3"
+        python = PYTHON
     with Cluster(command=(), prefix=prefix, python=python, source_dir=code) as c:
         c.start()
         assert c.run("node1", "id", "-u").out == "0\n"

@@ -49,7 +49,7 @@ def answer(connection: socket.socket) -> None:
             connection.sendall(file.read())
     elif service == RUN:
         # The output goes to a file, so that a background process does not keep the connection open.
-        with open(os.memfd_create("output"), "rb") as output:
+        with open(os.open("/run", os.O_TMPFILE | os.O_RDWR), "rb") as output:
             actions = [(os.POSIX_SPAWN_DUP2, output.fileno(), fd) for fd in (1, 2)]
             argv = ["sh", "-c", receive_all(connection)]
             os.waitpid(os.posix_spawn("/bin/sh", argv, os.environ, file_actions=actions), 0)
