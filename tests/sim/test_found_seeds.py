@@ -22,6 +22,7 @@ SEEDS = {
     "a dependent over storage has lost its script": ("lasting", 1891055),
     "a restart waits for the failing stop of a dependent": ("lasting", 1891189),
     "a stopped group regains its lease after a failed stop": ("lasting", 1984169),
+    "the target of a move wins elections, but cannot start": ("lasting", 2015125),
     "an agent returns when a failing stop ends": ("edits", 1150238),
     "a service dies while its status hangs": ("edits", 690175),
     "a standby is undone while its group stops": ("edits", 1973),

@@ -401,13 +401,8 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
     election = group.election
     if blocker := _find_unstopped_blocker(state, group, now_ns):
         return blocker
-    # The operator may have taken back the standby or the move that made this node hand the group over. The other nodes
-    # would only return the group, so they wait for this one.
-    is_recalled = group.lifecycle.stop_reason[0] == Blocker.STANDBY_HERE or (
-        state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name
-    )
     if now_ns < election.hold_off_until_ns and not (
-        is_recalled or eligibility.is_only_healthy_node(state, group, now_ns)
+        _is_recalled(state, group) or eligibility.is_only_healthy_node(state, group, now_ns)
     ):
         return Obstacle.LEFT_TO_PEER
     if _may_owner_reappear(state, group, now_ns):
@@ -417,6 +412,16 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
     if now_ns - election.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
         return Obstacle.LEFT_TO_PEER
     return ""
+
+
+def _is_recalled(state: EngineState, group: Group) -> bool:
+    """True if the operator may have taken back the standby or the move that made this node hand the group over.
+
+    The other nodes would only return the group, so they wait for this one.
+    """
+    reason, _ = group.lifecycle.stop_reason
+    is_moved_here = state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name
+    return reason == Blocker.STANDBY_HERE or (bool(reason) and is_moved_here)
 
 
 def _find_win_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
@@ -517,6 +522,8 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.expired_ns = 0
+        if _is_recalled(state, group):  # only once, or a winner that cannot start would claim again without a pause
+            group.lifecycle.stop_reason = ("", ())
         group.decision = "majority"
         return
     if group.exclusive and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped
