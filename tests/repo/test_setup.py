@@ -84,7 +84,8 @@ def create_venv(tree: Path, pip: Path) -> None:
     scripts/setup reuses the environment because it is intact.
     """
     venv = tree / ".venv"
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
+    python = "/usr/bin/python3" if pip.is_file() else sys.executable  # Debian's pip does not run on Python 3.15
+    subprocess.run([python, "-m", "venv", "--without-pip", venv], check=True)
     packages = next(venv.glob("lib/python*/site-packages"))
     if pip.is_file():
         zipfile.ZipFile(pip).extractall(packages)
