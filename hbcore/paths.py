@@ -11,6 +11,15 @@ PACEMAKER_LOCK_FILE = "hbtui-pacemaker.lock"  # in the runtime directory; locked
 LAB_MARKER = "/.hbcore-lab"  # exists on the nodes of hbcore.lab, which share the kernel of the real machine
 
 
+def is_present(path: Path) -> bool:
+    """Like `Path.exists`, but raise OSError if that is unknown. Since Python 3.14, it hides even a denied access."""
+    try:
+        path.stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
 def get_config_dir() -> Path:
     """Return HBCORE_CONFIG, or /etc/ha.d."""
     return Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d")

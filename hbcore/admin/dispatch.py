@@ -31,7 +31,7 @@ from hbcore.host.storage.atomic_file import StateFileError
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Problem
-from hbcore.paths import get_config_dir, get_state_dir
+from hbcore.paths import get_config_dir, get_state_dir, is_present
 
 T = TypeVar("T")
 ProgressCallback = Callable[[Message], object]
@@ -83,7 +83,7 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         from hbcore.config.load import load_config  # slow to load
 
         loaded = load_config(self.config_dir, committed=read_committed_files(self.config_dir))
-        if loaded.draft is None or not (self.config_dir / "ha.cf").exists():
+        if loaded.draft is None or not is_present(self.config_dir / "ha.cf"):
             raise ControlError("config-no-files", path=self.config_dir)
         for problem in loaded.problems:
             if problem.location.file == "hbcore.yaml" and problem.code in ("yaml-syntax", "file-unreadable"):

@@ -12,7 +12,7 @@ from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, is_present
 
 
 def read_committed_files(directory: Path) -> FileContents:
@@ -37,7 +37,7 @@ def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring,
     Raises:
         ControlError: `no-such-path`, or `COMMAND-config-error` with the location and text of the first error.
     """
-    if not path.exists():
+    if not is_present(path):
         raise ControlError("no-such-path", path=path)
     path = path.parent if path.is_file() else path
     loaded = load_config(path.absolute(), committed=read_committed_files(path))

@@ -20,6 +20,7 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import decode_text
 from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity, has_errors
 from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
+from hbcore.paths import is_present
 from hbcore.suggestions import find_closest
 
 MAX_FILE_BYTES = 64 * 1024
@@ -58,7 +59,7 @@ def load_config(
     If `node`, the local node's name, is given, it must be listed in ha.cf. The files in `committed` are used instead
     of those in the directory.
     """
-    if not config_dir.is_dir():
+    if not (is_present(config_dir) and config_dir.is_dir()):
         report = ProblemReport(str(config_dir))
         report.error(0, "directory-missing")
         return LoadResult(None, None, report.finish())

@@ -23,7 +23,7 @@ from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Problem, Severity
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, is_present
 
 _SEVERITY_ORDER = (Severity.ERROR, Severity.WARNING, Severity.NOTE)
 
@@ -40,7 +40,7 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     Raises:
         ControlError: The path does not exist, or is not a configuration file.
     """
-    if not path.exists():
+    if not is_present(path):
         raise ControlError("no-such-path", path=path)
     if path.is_file() and path.name not in CONFIG_FILES:
         raise ControlError("not-a-config-file", path=path, names=", ".join(CONFIG_FILES))

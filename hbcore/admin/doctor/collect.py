@@ -54,6 +54,7 @@ from hbcore.host.services import (
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity
 from hbcore.model.keys import TUNNEL_FILES
+from hbcore.paths import is_present
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
@@ -91,7 +92,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         node=node,
         uname=os.uname().nodename,
         config_dir=str(config_dir),
-        has_config_dir=config_dir.exists(),
+        has_config_dir=is_present(config_dir),
         problems=convert_problems(config_dir, problems),
         resolved_addresses=resolve_hostname(node),
         addresses=sorted(local_ips)[:MAX_ITEMS],

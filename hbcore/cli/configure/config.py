@@ -40,6 +40,7 @@ from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, pr
 from hbcore.file_text import decode_text, replace_invalid
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
+from hbcore.paths import is_present
 
 _VERSION = click.IntRange(1, 2**31)
 
@@ -179,7 +180,7 @@ def discard(invocation: Invocation) -> int:
 def save(invocation: Invocation, directory: Path, force: bool) -> int:
     files = run_query(invocation, ShowConfig(masked=False)).files
     differing = config_directory.list_differing(directory, files)
-    if not force and (existing := [name for name in differing if (directory / name).exists()]):
+    if not force and (existing := [name for name in differing if is_present(directory / name)]):
         raise ControlError("export-exists", path=directory / existing[0])
     config_directory.write_directory(directory, {name: files[name] for name in differing})
     if invocation.json:

@@ -17,6 +17,7 @@ from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_OK, ask, print_json, print_lines, print_notice
 from hbcore.messages import format_message
+from hbcore.paths import is_present
 from hbcore.trusted_paths import make_directories, open_private
 
 MAX_FILE_BYTES = 256 * 1024  # the limit of ldirectord.cf; the node enforces the lower ones
@@ -25,7 +26,7 @@ NEW_YAML = b"schema: 1\n"
 
 def read_directory(directory: Path) -> ApplyFiles:
     """Return the request that applies the files in a directory. Raises ControlError if it has none."""
-    if not directory.exists():
+    if not is_present(directory):
         raise ControlError("no-such-path", path=directory)
     names: tuple[FileName, ...] = get_args(FileName)
     files = {name: _read_file(directory / name) for name in names if os.path.lexists(directory / name)}

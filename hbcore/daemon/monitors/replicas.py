@@ -23,6 +23,7 @@ from hbcore.drbd.tools import DrbdError
 from hbcore.host.storage import atomic_file
 from hbcore.messages.coded_text import coded
 from hbcore.model.replication import DiskState, ReplicaState
+from hbcore.paths import is_present
 
 IDLE_INTERVAL_S = 30.0  # between readings of the state, and of the configuration, while nothing changes
 POLL_INTERVAL_S = 2.0  # during a resync, after an error, and while there are no notifications
@@ -51,7 +52,7 @@ class ReplicaMonitor:
         self.details: ReplicaDetails | None = None
         self._marker = marker
         self._report = report
-        self._split_brain = marker.exists()
+        self._split_brain = is_present(marker)
         self._marker_writer = ThreadPoolExecutor(1)  # a hung disk must not delay a reading
         self._reading = ReplicaDetails()  # without what is known from the configuration
         self._protected = False

@@ -32,6 +32,7 @@ from hbcore.host.storage.earlier_formats import BYTES_MIGRATIONS, PENDING_MIGRAT
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import derive_lineage, is_ancestor
 from hbcore.model.override import Override
+from hbcore.paths import is_present
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
@@ -342,7 +343,7 @@ class VersionStore:
     @property
     def has_pending(self) -> bool:
         """True while a commit is in progress, and after it was interrupted."""
-        return (self._versions_dir / _PENDING_FILE).exists()
+        return is_present(self._versions_dir / _PENDING_FILE)
 
     def restrict_files(self) -> None:
         """Make the files private. An editor, a deployment tool or an earlier release may have left them readable."""
@@ -368,7 +369,7 @@ class VersionStore:
 
     def reset(self) -> None:
         """Begin a new history, because the host joins another cluster. Raises OSError."""
-        if self._versions_dir.exists():
+        if is_present(self._versions_dir):
             with self._lock():
                 self._apply_pending()
                 (self._versions_dir / _ACCEPTED_FILE).unlink(missing_ok=True)
@@ -547,7 +548,7 @@ def _write_file(path: Path, data: bytes | None) -> None:
     if data is None:
         target.unlink(missing_ok=True)
         return
-    if not target.exists():
+    if not is_present(target):
         atomic_file.write_bytes(target, data, config_modes.PRIVATE_MODE)
         return
     old_stat = target.stat()
