@@ -319,6 +319,7 @@ def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releas
             wait_event(c, "node2", "reload-incompatible-version", timeout=20)
             until(lambda: c.pids("node2", "pulse") == pulse)
             c.power_off("node2")
+            (c.directory("node2", "state") / "state.json").unlink()  # the baseline does not start on a newer format
             c.power_on("node2")
             until(lambda: "alarm-incompatible-version" in alarms(c, "node2"), 30)
             until(lambda: "alarm-no-heartbeat" in alarms(c, "node1"), 30)  # it has lost a peer that it had heard
