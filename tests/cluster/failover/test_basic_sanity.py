@@ -26,8 +26,9 @@ from hbcore.model.heartbeat import Heartbeat
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowPage
 from tests.support.cluster.harness import Cluster, RunResult
+from tests.support.cluster.lab_checks import PYTHON
 from tests.support.cluster.queries import read_ha_log, until, write_file
-from tests.support.cluster.source_copy import PYTHON, copy_source
+from tests.support.cluster.source_copy import copy_source
 from tests.support.paths import ROOT
 
 LOCAL_NODE, DUMMY = "vm.xiaofei.com", "dummy"
@@ -136,8 +137,7 @@ class Lab:
 def users() -> list[Any]:
     """Return the (user, deadtime) pairs to test.
 
-    Only one uses the original deadtime of 5 s, because the test waits for it twice. Root also tests an unprivileged
-    user.
+    Only one uses the original deadtime of 5 s, because the test waits for it twice. Root tests both users.
     """
     if os.geteuid() != 0:
         return [("an ordinary user", 5)]

@@ -19,6 +19,7 @@ import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.lab_checks import (
+    PYTHON,
     assert_cleaned_up,
     assert_silent,
     process_tree,
@@ -26,7 +27,7 @@ from tests.support.cluster.lab_checks import (
     snapshot_host,
 )
 from tests.support.cluster.queries import until
-from tests.support.cluster.source_copy import PYTHON, copy_source
+from tests.support.cluster.source_copy import copy_source
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
-import os
 import shutil
-import sys
 from pathlib import Path
 
 import click
@@ -16,8 +14,6 @@ import pyroute2
 import yaml
 
 from tests.support.paths import ROOT
-
-PYTHON = os.path.realpath(sys.executable)  # outside the checkout, and of the version that the copied libraries need
 
 
 def copy_source(directory: Path) -> Path:
