@@ -12,7 +12,10 @@ LAB_MARKER = "/.hbcore-lab"  # exists on the nodes of hbcore.lab, which share th
 
 
 def is_present(path: Path) -> bool:
-    """Like `Path.exists`, but raise OSError if that is unknown. Since Python 3.14, it hides even a denied access."""
+    """True if the path exists. Raises OSError if that cannot be determined.
+
+    In Python 3.14 and later, `Path.exists` returns False for any error, including a denied permission.
+    """
     try:
         path.stat()
     except (FileNotFoundError, NotADirectoryError):

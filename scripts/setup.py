@@ -250,7 +250,7 @@ def ensure_python_packages(lock: str) -> None:
         env = {k: v for k, v in os.environ.items() if k not in IGNORED_ENV_VARS}
         if not is_venv_usable():
             print(f"hbtui set-up: .venv with Python {sys.version.split()[0]}", flush=True)
-            # Not through a link such as pyenv's, whose directory a process that has dropped root may be unable to read.
+            # Resolve links such as pyenv's, because unprivileged processes may be unable to read their directory.
             python = os.path.realpath(sys.executable)
             run_step([python, "-m", "venv", "--clear", str(VENV)], env, "no virtual environment can be made")
         print(f"hbtui set-up: packages of {lock} (once)", flush=True)

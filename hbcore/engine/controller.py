@@ -324,7 +324,7 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     """Resume a group whose addresses were removed when its lease expired, or else stop and release it in time.
 
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
-    Nor does one that an operator has stopped.
+    A group that has been stopped or removed does not resume either.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
     # If none of its resources runs, a newer version delays it as it would a start.

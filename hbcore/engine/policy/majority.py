@@ -415,9 +415,10 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
 
 
 def _is_recalled(state: EngineState, group: Group) -> bool:
-    """True if the operator may have taken back the standby or the move that made this node hand the group over.
+    """True if this node last stopped the group for a standby, or has stopped it and is now the target of its move.
 
-    The other nodes would only return the group, so they wait for this one.
+    Such a node skips the hold-off. Once the standby or the earlier move is canceled, the other nodes wait for this one,
+    so the hold-off would only prolong the outage.
     """
     reason, _ = group.lifecycle.stop_reason
     is_moved_here = state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name
@@ -522,7 +523,8 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.expired_ns = 0
-        if _is_recalled(state, group):  # only once, or a winner that cannot start would claim again without a pause
+        # The hold-off is skipped only once. A winner that cannot start the group would otherwise claim it in a loop.
+        if _is_recalled(state, group):
             group.lifecycle.stop_reason = ("", ())
         group.decision = "majority"
         return
