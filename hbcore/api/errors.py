@@ -27,7 +27,7 @@ RETRYABLE_ERRORS = (
     "bad-response",
 )
 # The daemon has answered, but not with a status. That says nothing about the cluster's health.
-INCONCLUSIVE_ERRORS = ("bad-response", "too-many-clients", "too-many-requests")
+INCONCLUSIVE_ERRORS = ("bad-response", "too-many-clients", "too-many-requests", "too-many-tuis")
 
 
 def make_message(code: str, **args: object) -> Message:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import resource
 import socket
 
 import msgspec
@@ -41,4 +42,6 @@ async def _main() -> None:
 
 if __name__ == "__main__":
     set_process_name("hbcored-tunnel")
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # each TUI needs two sockets for every peer
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     asyncio.run(_main())

@@ -37,8 +37,10 @@ from hbcore.tunnel.tls import TlsContexts, load_contexts
 
 CONNECT_TIMEOUT_S = 3.0  # for the connection and the TLS handshake
 RETRY_INTERVAL_S = 2.0  # for an interface or port that is unavailable
-MAX_CONNECTIONS_PER_NODE = 16  # inbound: one from the peer's daemon, and one from each TUI and command on that peer
-LISTEN_BACKLOG = 8
+# A node's daemon takes one connection to each peer, and so does each TUI and command on that node. The peer admits no
+# more than `hbcore.api.server.server.MAX_TUIS` TUIs, so 16 connections always remain for the others.
+MAX_CONNECTIONS_PER_NODE = 80
+LISTEN_BACKLOG = MAX_CONNECTIONS_PER_NODE  # after a reload, they all reconnect at once
 PRIVILEGED_PORT_LIMIT = 1024  # only root can bind lower ports, ip(7)
 DEAD_PEER_TIMEOUT_S = 10  # a connection is closed if the other end does not respond for this long
 DRAIN_TIMEOUT_S = 600.0  # local clients keep their connections this long after the daemon exits; see Tunnel.drain

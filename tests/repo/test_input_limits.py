@@ -81,6 +81,7 @@ LIMITS = {
     "A field of a form": [form.MAX_INPUT_LENGTH],
     "The filter": [filter_bar.MAX_FILTER_LENGTH],
     "Clients of one daemon": [server.MAX_CLIENTS, server.RESERVED_ADMIN_SLOTS],
+    "TUIs among them": [server.MAX_TUIS],
     "Connections from one node to a peer": [proxy.MAX_CONNECTIONS_PER_NODE],
     "A request": [methods.MAX_REQUEST_BYTES["admin"], methods.MAX_REQUEST_BYTES["operator"]],
     "A reply": [transport.MAX_REPLY_BYTES],

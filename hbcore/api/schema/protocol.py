@@ -11,6 +11,7 @@ from hbcore.api.schema.base import ApiStruct, Role, TextStruct
 from hbcore.messages.coded_text import MessageRef
 
 API_VERSION = "1.0"
+TUI_TOOL = "hbtui"  # the `HelloParams.tool` of the TUI
 PeerCredential = Literal["authkeys", "witness", "server"]
 
 
@@ -62,7 +63,8 @@ class HelloParams(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         role: The role to use for the rest of the connection. It can only lower the current role; null keeps it.
-        tool: The name of the client program, which is recorded with its commands.
+        tool: The name of the client program, which is recorded with its commands. The number of clients that are
+            called "hbtui" is limited, so that they leave room for commands.
         ssh: The client's SSH_CONNECTION. Only its first word, the address, is displayed. Once set, it cannot be
             changed on the same connection.
         node: Set only for connections from another cluster node, to the name of that node. The server then returns only

@@ -39,6 +39,7 @@ from hbcore.api.schema.events import ArchiveParams, ClusterEvent, EventsParams, 
 from hbcore.api.schema.lvs import DirectorsParams
 from hbcore.api.schema.protocol import (
     API_VERSION,
+    TUI_TOOL,
     HelloParams,
     PingReply,
     RpcError,
@@ -107,7 +108,8 @@ class _RequestError(Exception):
 class ClientConnection:
     """The server side of one client's connection.
 
-    The constructor's `node` and `cluster` are the names that the `ServerHello` reports.
+    The constructor's `node` and `cluster` are the names that the `ServerHello` reports. `admit_tui` is called with
+    the role of a client that introduces itself as a TUI, and refuses it by raising ControlError.
 
     Attributes:
         subscribed: The client has called "subscribe".
@@ -116,6 +118,7 @@ class ClientConnection:
         caller: The client's kernel credentials.
         from_node: The name of the node from which the connection is tunneled, or "" for an ordinary client.
         from_witness: That node has proved a witness's credential.
+        is_tui: The client has been admitted as a TUI.
     """
 
     MAX_QUEUE_BYTES = 4 << 20  # about 10,000 events; all connections share the encoded lines
@@ -129,6 +132,7 @@ class ClientConnection:
         status_cache: StatusCache,
         fair_queue: FairQueue,
         log_quota: LogQuota,
+        admit_tui: Callable[[Role], None],
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         caller: CallerCredentials,
@@ -142,6 +146,7 @@ class ClientConnection:
         self.caller = caller
         self.from_node = ""
         self.from_witness = False
+        self.is_tui = False
         self._node = node
         self._cluster = cluster
         self._last_request_at = asyncio.get_running_loop().time()
@@ -149,6 +154,7 @@ class ClientConnection:
         self._status_cache = status_cache
         self._fair_queue = fair_queue
         self._log_quota = log_quota
+        self._admit_tui = admit_tui
         self._reader = reader
         self._writer = writer
         self._tool = ""
@@ -316,6 +322,9 @@ class ClientConnection:
             return
         try:
             result = self._call_sync(params, request.method)
+        except ControlError as error:
+            self._send_response(request.id, error=RpcError(code=_BUSY, message=error.coded, data=error.code))
+            return
         except Exception:
             raise self._log_internal_error(request.method) from None
         if request.id is not None:
@@ -329,6 +338,9 @@ class ClientConnection:
                 self._tool = sanitize_text(params.tool, MAX_NAME) or self._tool
                 self._ssh = self._ssh or sanitize_text(params.ssh, MAX_NAME * 2)
                 self.from_node = self.from_node or sanitize_text(params.node, MAX_NAME)
+                if params.tool == TUI_TOOL and not self.is_tui:
+                    self._admit_tui(self.role)
+                    self.is_tui = True
                 return self._build_hello()
             case EventsParams():
                 return self._list_events(params)

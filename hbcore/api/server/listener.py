@@ -24,7 +24,7 @@ from hbcore.paths import get_runtime_dir
 
 SOCKET_NAME = "hbcore.sock"
 MAX_PATH_BYTES = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
-_BACKLOG = 64
+_BACKLOG = 128
 
 _ACL_HEADER, _ACL_ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # entry: tag, permissions, ID
 _ACL_USER_OBJ, _ACL_GROUP_OBJ, _ACL_GROUP, _ACL_MASK, _ACL_OTHER = 0x01, 0x04, 0x08, 0x10, 0x20

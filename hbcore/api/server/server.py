@@ -18,7 +18,7 @@ import msgspec
 
 from hbcore.api.backend import ClusterBackend
 from hbcore.api.errors import ControlError
-from hbcore.api.methods import MAX_REQUEST_BYTES
+from hbcore.api.methods import MAX_REQUEST_BYTES, ROLE_RANK
 from hbcore.api.schema.base import Role
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.protocol import RpcError, RpcResponse
@@ -34,7 +34,10 @@ from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
-MAX_CLIENTS = 64
+# A TUI stays connected to every node, whereas a change needs new connections. TUIs therefore get only a part of the
+# clients. The rest is enough for the daemons of the largest cluster, and for as many commands.
+MAX_TUIS = 64
+MAX_CLIENTS = 128
 RESERVED_ADMIN_SLOTS = 4  # so that operators' TUI sessions cannot lock out root
 EVICT_IDLE_AFTER_S = 30.0  # when the server is full, a client idle for this long gives way to a new one
 ACCEPT_RETRY_DELAY_S = 1.0  # as asyncio's own servers do
@@ -201,6 +204,7 @@ class ApiServer:
             self._status_cache,
             self._fair_queue,
             self._log_quota,
+            self._admit_tui,
             reader,
             writer,
             caller,
@@ -250,6 +254,20 @@ class ApiServer:
             return viewers[-1]
         non_admins = [client for client in self._connections if client.role != "admin"]
         return non_admins[-1] if role == "admin" and len(non_admins) > MAX_CLIENTS - RESERVED_ADMIN_SLOTS else None
+
+    def _admit_tui(self, role: Role) -> None:
+        """Make room for a client that introduces itself as a TUI, or raise ControlError.
+
+        It displaces only a TUI with a lower role. Equals would displace each other forever, because they reconnect.
+        """
+        tuis = [client for client in self._connections if client.is_tui]
+        if len(tuis) < MAX_TUIS:
+            return
+        evicted = min(reversed(tuis), key=lambda client: ROLE_RANK[client.role])
+        if ROLE_RANK[evicted.role] >= ROLE_RANK[role]:
+            raise ControlError("too-many-tuis", node=self._node_and_cluster[0], max=MAX_TUIS)
+        self._connections.remove(evicted)
+        evicted.abort()
 
     async def _serve_connection(self, client: ClientConnection) -> None:
         try:

@@ -34,6 +34,7 @@ MESSAGES: dict[str, str] = {
     "no-such-job": "The node has no record of the change; it may have rebooted. Check `hbctl status` and `hbctl config "
     "history`, then repeat the command.",
     "too-many-jobs": "The limit of {max} concurrent changes is reached. Wait for one to finish.",
+    "too-many-tuis": "{node} has reached its limit of {max} open TUIs. Close one, or use hbctl.",
     "job-directory-unsafe": "{path} must be a directory that only you can access. Remove it, or add --sudo.",
     # Requests that the server refuses
     "unknown-request": "hbcore {version} on the node does not support the request {type}. Install the same version "

@@ -13,7 +13,11 @@ import pytest
 
 from hbcore.api.client.public import connect, resolve_node_target
 from hbcore.api.errors import ControlError
+from hbcore.api.server.server import MAX_TUIS
 from hbcore.tunnel.proxy import MAX_CONNECTIONS_PER_NODE
+from hbtui.data.store import StatusSource
+from hbtui.state.feed import StatusFeed
+from hbtui.state.model import AppModel
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, alarms, until
 
@@ -118,23 +122,47 @@ def test_blocked_tunnel_is_a_warning_on_every_node_until_it_works_again(rule: st
         until(lambda: c.hbctl("node1", "health").code == 0, 60, 3.0)
 
 
-def test_ten_dashboards_on_one_node_permit_a_change_and_too_many_are_told_so() -> None:
-    async def change_with_open_sessions() -> None:
-        route = resolve_node_target(HOST["node2"], c.socket("node1"))
-        async with contextlib.AsyncExitStack() as sessions:
-            for _ in range(10):  # each TUI keeps one connection to every peer
-                await sessions.enter_async_context(connect(route))
-            result = await asyncio.to_thread(c.hbctl, "node1", "group", "edit", VIP, "--note", "watched", "--yes")
+def test_fifty_tuis_on_one_node_see_the_peer_and_no_number_of_them_blocks_a_change() -> None:
+    async def change(note: str) -> None:
+        for node in HOST:
+            result = await asyncio.to_thread(c.hbctl, node, "group", "edit", VIP, "--note", f"{note} {node}", "--yes")
             assert result.code == 0, result
+
+    async def change_with_open_tuis() -> None:
+        models: list[AppModel] = []
+
+        def open_tuis(count: int) -> None:
+            for _ in range(count):
+                models.append(AppModel())
+                feed = StatusFeed(models[-1], lambda: None)
+                feed.set_targets([c.socket("node1")])
+                feed.start()
+                stack.push_async_callback(feed.close)
+
+        def list_sources() -> list[StatusSource]:
+            return [source for model in models for source in model.store.sources.values()]
+
+        async def wait_until_live(count: int) -> None:
+            async with asyncio.timeout(120):
+                while sum(source.phase == "live" for source in list_sources()) < count * len(HOST):  # noqa: ASYNC110
+                    await asyncio.sleep(0.2)
+
+        async with contextlib.AsyncExitStack() as stack:
+            open_tuis(50)
+            await wait_until_live(50)
+            await change("fifty")
+            open_tuis(MAX_TUIS + 2 - 50)
+            await wait_until_live(MAX_TUIS)
+            await change("full")
+            assert "too-many-tuis" in {source.error_code for source in list_sources()}
+            route = resolve_node_target(HOST["node2"], c.socket("node1"))
             with pytest.raises(ControlError) as refusal:
                 for _ in range(MAX_CONNECTIONS_PER_NODE):
-                    await sessions.enter_async_context(connect(route))
+                    await stack.enter_async_context(connect(route))
             assert refusal.value.code == "tunnel-full"
-        result = await asyncio.to_thread(c.hbctl, "node1", "group", "edit", VIP, "--note", "again", "--yes")
-        assert result.code == 0, result
 
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
         until(lambda: "daemon-started" in _codes(c, "node1", "node2"))
-        asyncio.run(change_with_open_sessions())
+        asyncio.run(change_with_open_tuis())

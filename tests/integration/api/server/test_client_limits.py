@@ -24,18 +24,21 @@ import msgspec
 import pytest
 
 from hbcore.api import sanitize
-from hbcore.api.client.public import ControlError, connect
+from hbcore.api.client.public import ApiClient, ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.base import EmptyPayload, Role
+from hbcore.api.schema.protocol import TUI_TOOL
 from hbcore.api.schema.replication import SecretsResult
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
-from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
+from hbcore.api.server.server import MAX_CLIENTS, MAX_TUIS, RESERVED_ADMIN_SLOTS, ApiServer
 from hbcore.daemon.api.config_worker import MAX_WORKERS, ConfigWorkerClient
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.heartbeat import MAX_NODES
+from hbcore.tunnel.proxy import MAX_CONNECTIONS_PER_NODE
 from tests.support.api.memory_backend import FakeBackend, RawClient, raw_client
 from tests.support.daemon.backend import create_backend
 from tests.support.engine.single_node import SingleNode
@@ -267,6 +270,30 @@ async def test_viewers_cannot_take_reserved_admin_slots(cluster: InstrumentedBac
                 assert extra_admin.hello.role == "admin"
         for client in itertools.islice(clients, MAX_CLIENTS - RESERVED_ADMIN_SLOTS - 1):
             assert "result" in await client.request('{"id":3,"method":"ping"}')
+
+
+async def test_tui_beyond_the_limit_displaces_only_a_lower_role(cluster: InstrumentedBackend, path: Path) -> None:
+    async with contextlib.AsyncExitStack() as stack:
+
+        async def open_tui(role: Role) -> ApiClient:
+            return await stack.enter_async_context(connect(str(path), tool=TUI_TOOL, role=role))
+
+        viewer = await open_tui("viewer")
+        operators = [await open_tui("operator") for _ in range(MAX_TUIS - 1)]
+        with pytest.raises(ControlError, match=f"{MAX_TUIS} open TUIs"):
+            await open_tui("viewer")
+        operators.append(await open_tui("operator"))
+        with pytest.raises(ControlError, match="lost"):
+            await viewer.ping()
+        with pytest.raises(ControlError, match=f"{MAX_TUIS} open TUIs"):
+            await open_tui("operator")
+        command = await stack.enter_async_context(connect(str(path), tool="hbctl", role="viewer"))
+        assert all([await client.get_time() for client in (command, *operators)])
+
+
+def test_tuis_leave_connections_for_the_daemons_and_for_commands() -> None:
+    assert MAX_CLIENTS - MAX_TUIS - RESERVED_ADMIN_SLOTS - MAX_NODES >= 16
+    assert MAX_CONNECTIONS_PER_NODE - MAX_TUIS >= 16
 
 
 async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
