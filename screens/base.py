@@ -171,7 +171,7 @@ class BaseApp(TypeaheadApp):
             title: The dialog's title. An `Action` has a default one.
             confirm_name: A name that the user must type first. The plan of an `Action` may require one by itself.
             warning: What the user should know besides the preview, such as a test that has failed.
-            target: The connection to send it through; by default, the one that is displayed.
+            target: The connection to send it through; by default, that of `AppModel.select_target`.
             on_close: Called when the dialog closes, with True if the cluster has accepted the command.
             undoes: The log entry of the command that this one undoes.
         """

@@ -32,6 +32,7 @@ from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import TUI_TOOL
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, NodeStatus
 from hbcore.messages import format_message
 from hbtui.data import filter
@@ -48,7 +49,7 @@ from hbtui.views.rows import Cell, ViewContext
 if TYPE_CHECKING:
     from hbtui.wizard.draft import GroupDraft
 
-TOOL_NAME = "hbtui"
+TOOL_NAME = TUI_TOOL
 
 
 class AppModel(Struct):
@@ -357,6 +358,26 @@ class AppModel(Struct):
         if isinstance(command, Action) and command.confirm_off and self.is_responding(command.node or ""):
             return format_message("tui-node-still-up", node=self.short_name(command.node or ""))
         return None
+
+    def select_target(self, command: Action | ChangeRequest) -> str:
+        """Return the connection to send a command through: the displayed one, unless the command fences that node.
+
+        No node fences itself, so another server is chosen, if possible one with quorum. If none is connected, the
+        result is the displayed connection nevertheless, whose node then refuses.
+        """
+        displayed = self.live_source
+        if not isinstance(command, Action) or command.verb != "fence" or displayed.status is None:
+            return displayed.target
+        fencers = {node.name for node in displayed.status.nodes if node.name != command.node and not node.witness}
+        if displayed.node in fencers or (command.confirm_off and displayed.node != command.node):
+            return displayed.target  # a confirmation needs no fence device, so a witness takes it too
+        now = self.clock()
+        candidates = [
+            source
+            for source in self.store.sources.values()
+            if source.node in fencers and source.role != "viewer" and source.is_current(now)
+        ]
+        return min(candidates, key=lambda source: (not source.is_quorate, source.interval_s), default=displayed).target
 
     def get_client(self, target: str) -> ApiClient:
         """Return the API client of a target.

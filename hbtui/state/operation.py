@@ -74,7 +74,7 @@ class Operation:
 
     Attributes:
         command: What to apply. Call `load_preview` after replacing it.
-        fixed_target: The connection that must be used, or None to use the displayed one.
+        fixed_target: The connection that must be used, or None for that of `AppModel.select_target`.
         undoes: The log entry of the command that this undoes, if any.
         target: The connection through which the preview was requested.
         preview: The latest preview, if any.
@@ -94,14 +94,14 @@ class Operation:
         self.command = command
         self.fixed_target = target
         self.undoes = undoes
-        self.target = model.live_source.target if target is None else target
+        self.target = model.select_target(command) if target is None else target
         self.preview: Preview | None = None
         self.accepted = False
         self.progress = ""
         self.log_entry: CommandLogEntry | None = None
 
-    def _select_target(self) -> str:
-        """Return the connection to use: the displayed one, unless the operation's own is still usable.
+    def select_target(self) -> str:
+        """Return the connection to use: the model's choice, unless the operation's own is still usable.
 
         The display alternates between busy nodes. Following it would restart the preview before it can arrive.
         """
@@ -115,12 +115,12 @@ class Operation:
             and not own.outdated
             and own.age(self.model.clock()) < BUSY_TARGET_GRACE_S
         )
-        return self.target if is_usable else self.model.live_source.target
+        return self.target if is_usable else self.model.select_target(self.command)
 
     @property
     def is_target_replaced(self) -> bool:
         """True if the TUI now works through another node, for which the preview is not valid."""
-        return self._select_target() != self.target
+        return self.select_target() != self.target
 
     @property
     def is_undoable(self) -> bool:
@@ -133,7 +133,7 @@ class Operation:
         Raises:
             ControlError: The node is not connected, or the request failed. There is then no preview.
         """
-        self.target = self._select_target()
+        self.target = self.select_target()
         try:
             if isinstance(self.command, Action):
                 self.preview = await self.model.plan(self.target, self.command)

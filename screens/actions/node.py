@@ -43,11 +43,13 @@ def find_takeover_blocker(app: BaseApp) -> str | None:
 
 
 def find_fence_blocker(app: BaseApp) -> str | None:
-    node = app.model.selected_node()
-    status = app.model.status
-    if node is None or status is None or node.name != status.node:
+    model = app.model
+    if (node := model.selected_node()) is None:
         return None
-    return format_message("tui-blocked-own-node", node=app.model.short_name(node.name))
+    sender = model.store.sources[model.select_target(Action(verb="fence", node=node.name))]
+    return (
+        format_message("tui-blocked-own-node", node=model.short_name(node.name)) if sender.node == node.name else None
+    )
 
 
 def open_what_if(app: BaseApp) -> None:

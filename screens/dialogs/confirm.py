@@ -338,7 +338,8 @@ class ConfirmDialog(ModalScreen[bool]):
             return
         if self.sent_at is None and self.operation.is_target_replaced:
             self.operation.preview = None
-            self.refresh_preview(((format_message("tui-plan-other-node", node=self.model.source.name), "warn"),))
+            source = self.model.store.sources.get(self.operation.select_target(), self.model.source)
+            self.refresh_preview(((format_message("tui-plan-other-node", node=source.name), "warn"),))
         elif self.sent_at is not None or self.level >= CONSENT_LEVEL:  # other steps go on after one has failed
             self.paint()
 
@@ -448,9 +449,28 @@ class ConfirmDialog(ModalScreen[bool]):
         command = self.operation.command
         if isinstance(command, Action) and command.confirm_off:
             warnings.append((format_message("tui-fence-why", node=command.node), "warn"))
+        elif isinstance(command, Action) and command.verb == "fence":
+            warnings += self._describe_sender(command.node or "")
         if self._warning:
             warnings.append((self._warning, "warn"))
         return warnings + preview_view.list_warnings(preview, self.model)
+
+    def _describe_sender(self, node: str) -> list[tuple[str, str]]:
+        """Say which node takes the command to fence `node`, if not the displayed one, and whether this TUI survives."""
+        sources = self.model.store.sources
+        if (sender := sources.get(self.operation.target)) is None or sender.node == node:
+            return []
+        names = {"node": self.model.short_name(node), "other": self.model.short_name(sender.node)}
+        is_tunneled = sender.discovered and sender.transport == "local"
+        if any(
+            source.node == node and (is_tunneled or not target)
+            for target, source in sources.items()
+            if not source.discovered
+        ):
+            return [(format_message("tui-fence-own-host", **names), "warn")]
+        return (
+            [] if sender.node == self.model.source.node else [(format_message("tui-fence-through", **names), "muted")]
+        )
 
     def get_progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
         glyphs = self.model.glyphs

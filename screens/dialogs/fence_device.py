@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.api.client.public import MASK, ControlError, is_secret_name
+from hbcore.api.client.public import MASK, ControlError, find_secrets, is_secret_name
 from hbcore.api.requests.fence import (
     AddFenceDevice,
     CheckNewFenceDevice,
@@ -41,10 +42,18 @@ COMMON_PARAMETERS = (
     "ssl_insecure",
 )
 COMMON_AGENTS = ("fence_ipmilan", "fence_redfish", "fence_apc", "fence_virsh", "fence_vmware_rest", "fence_scsi")
+# With another node's value for one of these, a device would pass its test and then fence the wrong machine.
+PLUG_PARAMETERS = ("plug", "port")
+NODE_PARAMETERS = (*PLUG_PARAMETERS, "key", "key_value", "managed", "nodename", "systems_uri", "target", "uuid")
+ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipport")
+KEY_PARAMETERS = ("hexadecimal_kg",)  # secrets that `is_secret_name` does not know; see fence_ipmilan(8)
 
 
-def add_device(app: BaseApp, node: str, agents_in_use: Sequence[str]) -> None:
-    """Let the user choose an agent, and open its form for `node`. The agents in use are listed first."""
+def add_device(app: BaseApp, node: str, devices: Sequence[FenceDeviceInfo]) -> None:
+    """Let the user choose an agent, and open its form for `node`.
+
+    The agents of the existing `devices` are listed first, and their form starts from such a device.
+    """
     model = app.model
     search_title = format_message("tui-fencing-agents", node=model.short_name(node))
     search = SearchDialog(search_title, (), format_message("tui-loading"))
@@ -58,14 +67,15 @@ def add_device(app: BaseApp, node: str, agents_in_use: Sequence[str]) -> None:
             if app.screen is search:
                 search.action_cancel()
             return
-        first = [*agents_in_use, *COMMON_AGENTS]
+        first = [*(device.agent for device in devices), *COMMON_AGENTS]
         agents.sort(key=lambda agent: first.index(agent.name) if agent.name in first else len(first))
         search.set_entries(SearchEntry(agent.name, agent.summary) for agent in agents)
 
     def on_chosen(agent: str | None) -> None:
         if agent:
             title = format_message("tui-fencing-add", agent=agent)
-            app.push_screen(LoadingDialog(title, partial(_build_dialog, model, title, node, agent, None)))
+            template = next((device for device in devices if device.agent == agent), None)
+            app.push_screen(LoadingDialog(title, partial(_build_dialog, model, title, node, agent, template=template)))
 
     app.push_screen(search, on_chosen)
     search.call_later(search.run_worker, load_agents)
@@ -77,10 +87,21 @@ def edit_device(app: BaseApp, device: FenceDeviceInfo) -> None:
     app.push_screen(LoadingDialog(title, partial(_build_dialog, app.model, title, device.node, device.agent, device)))
 
 
-async def _build_dialog(model: AppModel, title: str, node: str, agent: str, old: FenceDeviceInfo | None) -> FormDialog:
+async def _build_dialog(
+    model: AppModel,
+    title: str,
+    node: str,
+    agent: str,
+    old: FenceDeviceInfo | None = None,
+    template: FenceDeviceInfo | None = None,
+) -> FormDialog:
     details = await model.get_client(model.source.target).query(DescribeFenceAgent(agent=agent))
     values = {"node": node, **(_build_values(old) if old else {})}
     fields = [*([] if old else _build_target_fields(model)), *_build_device_fields(details, values, bool(old))]
+    intro = details.summary
+    if template is not None and (copied := copy_shared_values(template, details)):
+        values |= copied
+        intro = format_message("tui-fencing-copied", node=model.short_name(template.node))
 
     def build_request(values: Mapping[str, str]) -> AddFenceDevice:
         position = "replace" if old else values["position"]
@@ -104,7 +125,27 @@ async def _build_dialog(model: AppModel, title: str, node: str, agent: str, old:
         passed, text = fencing.summarize_test(checks)
         return passed, model.shorten_names(text)
 
-    return FormDialog(title, fields, build_request, values=values, test=test, intro=details.summary)
+    return FormDialog(title, fields, build_request, values=values, test=test, intro=intro)
+
+
+def copy_shared_values(device: FenceDeviceInfo, agent: AgentDetails) -> dict[str, str]:
+    """Return the form's values for a further device like this one, without secrets and what identifies its node.
+
+    The address of a power switch or a hypervisor is shared, because the plug selects the machine. Any other address,
+    such as that of a BMC, is the machine's own.
+    """
+    declared = {parameter.name for parameter in agent.parameters}
+    is_shared = "port_as_ip" not in declared and not device.params.keys().isdisjoint(PLUG_PARAMETERS)
+    omitted = {*NODE_PARAMETERS, *KEY_PARAMETERS, *(() if is_shared else ADDRESS_PARAMETERS)}
+    node_name = re.compile(rf"(?<![a-z0-9]){re.escape(device.node.partition('.')[0])}(?![a-z0-9])", re.IGNORECASE)
+    return {
+        PREFIX + name: value
+        for name, value in device.params.items()
+        if name in {*declared, "action", "timeout"} - omitted
+        and not is_secret_name(name.removesuffix("_file").removesuffix("_script"))
+        and not find_secrets([value])
+        and not node_name.search(value)
+    }
 
 
 def _build_values(device: FenceDeviceInfo) -> dict[str, str]:

@@ -171,7 +171,7 @@ class FencingTab(TableDetailView):
         from screens.dialogs.fence_device import add_device
 
         if (entry := self.selected_entry) is not None:
-            add_device(self.app, entry.node, [other.agent for other in self.entries if other.agent])
+            add_device(self.app, entry.node, [other.info for other in self.entries if other.info])
 
     def edit_device(self) -> None:
         from screens.dialogs.fence_device import edit_device

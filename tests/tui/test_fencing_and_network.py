@@ -7,12 +7,16 @@ from msgspec.structs import replace
 
 from hbcore.api.requests.fence import FenceCheck, FenceDeviceInfo, FencingInfo
 from hbcore.api.requests.link import RemoveLink
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, ConfiguredLink, FenceDeviceStatus, LocalSettings
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
+from hbtui.state.model import AppModel
 from hbtui.views import fencing, links
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.rows import ViewContext
+from screens.dialogs.fence_device import copy_shared_values
 from screens.dialogs.link import build_remove_request
 from screens.tabs.fencing import FencingTab
 from tests.support.tui.memory_cluster import NODE1, NODE2, get_connection, healthy_status
@@ -50,6 +54,49 @@ def test_last_check_ignores_the_fenced_node_and_keeps_a_failed_test() -> None:
     )
     failed = FenceCheck(device=DEVICE, checked_from=NODE1, error=Message(code="fence-wrong-machine", text=""))
     assert render_check(healthy, {NODE2: fencing.DeviceTest([failed], at=0.0)}) == "bad"
+
+
+@pytest.mark.parametrize(
+    ("shared", "own", "also_declared"),
+    [
+        (  # a BMC
+            {"username": "admin", "lanplus": "1", "action": "off", "timeout": "20"},
+            {"ip": "10.0.0.9", "ipport": "6230", "password_file": "/s", "hexadecimal_kg": "ab", "password_script": "x"},
+            ["plug", "port_as_ip"],
+        ),
+        ({"ip": "10.0.0.9", "ipport": "23", "username": "apc"}, {"plug": "3", "community_file": "/s"}, []),  # a PDU
+        ({"devices": "/dev/sdb"}, {"key": "b1"}, []),
+        ({"username": "node20"}, {"ip": "10.0.0.9", "identity_file": "/root/NODE2.key", "url": "//a://b:c@d"}, []),
+    ],
+)
+def test_further_device_starts_without_secrets_and_what_identifies_the_node(
+    shared: dict[str, str], own: dict[str, str], also_declared: list[str]
+) -> None:
+    parameters = [
+        AgentParameter(name=name, required=False, type="string", default=None, summary="", description="")
+        for name in {*shared, *own, *also_declared} - {"action", "timeout"}
+    ]
+    agent = AgentDetails(name="fence_x", kind="stonith", path="", summary="", description=[], parameters=parameters)
+    copied = copy_shared_values(replace(DEVICE, params=shared | own), agent)
+    assert copied == {f"param:{name}": value for name, value in shared.items()}
+
+
+def test_displayed_node_is_fenced_through_another_server_with_quorum_and_a_current_status() -> None:
+    base = healthy_status()
+    names = [NODE1, "viewer", "witness", "overdue", "minority", NODE2]
+    nodes = [replace(base.nodes[1], name=name, witness=name == "witness") for name in names]
+    model = AppModel(clock=lambda: 100.0)
+    for name in names:
+        source = model.store.add_source(name)
+        source.phase, source.discovered, source.role = "live", name != NODE1, "viewer" if name == "viewer" else "admin"
+        status = replace(base, node=name, nodes=nodes, quorum=replace(base.quorum, quorate=name != "minority"))
+        model.store.publish(name, status, 0.0 if name == "overdue" else 100.0)
+    fence = Action(verb="fence", node=NODE1)
+    assert model.select_target(Action(verb="standby", node=NODE1)) == NODE1
+    assert model.select_target(replace(fence, node=NODE2)) == NODE1
+    for expected in (NODE2, "minority", NODE1):
+        assert model.select_target(fence) == expected
+        model.store.sources[expected].phase = "lost"
 
 
 def test_link_is_removed_under_each_nodes_own_interface_name() -> None:

@@ -39,7 +39,9 @@ MESSAGES: dict[str, str] = {
     "tui-blocked-not-promotable": "{group} is not promotable.",
     "tui-blocked-no-single-node": "{group} does not run on exactly one node.",
     "tui-blocked-not-online": "{node} is not online.",
-    "tui-blocked-own-node": "Connected through {node}, which cannot fence itself.",
+    "tui-blocked-own-node": "{node} cannot fence itself, and no other server is connected. Run hbtui on one.",
+    "tui-fence-through": "The command is sent to {other}, because {node} cannot do this.",
+    "tui-fence-own-host": "This TUI is lost together with {node}. Check the result on {other}.",
     # The action menu, the help and the palette
     "tui-actions-for": "Actions for {name}",
     "tui-section-nodes": "Nodes",

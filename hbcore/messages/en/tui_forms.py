@@ -42,6 +42,7 @@ MESSAGES: dict[str, str] = {
     "tui-fencing-agents": "Choose the fence agent for {node}",
     "tui-fencing-no-agents": "No fence agents are installed. Install them on all nodes (<package:fence-agents>).",
     "tui-fencing-add": "Add fence device {agent}",
+    "tui-fencing-copied": "Copied from the device of {node}, without secrets and what identifies that node.",
     "tui-fencing-edit": "Edit fence device {agent} of {node}",
     "tui-fencing-remove": "Remove fence device {agent} of {node}",
     "tui-fencing-fallback": "keep them, and try this one if they fail",

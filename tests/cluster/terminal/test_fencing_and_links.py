@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterator
 
@@ -9,7 +10,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.queries import HOST, event_codes, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui.tmux import NARROW, Tmux, has_dialog
 
@@ -90,3 +91,31 @@ def test_second_link_is_added_and_removed(pair: Cluster) -> None:
         tmux.open_plan("eth1", "DC", "Remove heartbeat link ucast eth1")
         tmux.confirm(APPLY_TIMEOUT_S)
         until(lambda: read_files(pair, "ha.cf") == before, 60)
+
+
+def test_second_device_starts_from_the_first_and_fences_the_displayed_node(pair: Cluster) -> None:
+    """This test comes last, because it resets a node."""
+    result = pair.hbctl("node1", "fence", "add", HOST["node2"], "fence_lab", "port=node2", "timeout=47", "--yes")
+    assert result.code == 0, result
+    with Tmux([pair.socket(node) for node in HOST], NARROW, max_runtime_s=600) as tmux:
+        tmux.shows("Fencing")
+        tmux.press_until("4", lambda screen: re.search(r"fence_lab .* node2", screen) is not None)
+        tmux.press_until("a", has_dialog)
+        tmux.shows("> fence_lab")
+        tmux.press("Enter")
+        tmux.shows("Copied from the device of node2", "47")
+        tmux.press_until("Down", lambda screen: "> port *" in screen)
+        tmux.press(*"node1", "C-r")
+        tmux.shows("port=node1", "timeout=47")
+        tmux.confirm(APPLY_TIMEOUT_S)
+        tmux.shows("Del Remove")
+        displayed = "node1" if "via node1" in tmux.screen() else "node2"  # whichever has answered first
+        other = "node2" if displayed == "node1" else "node1"
+        old_pids = pair.pids(displayed, "pulse")
+        tmux.press_until("j" if displayed == "node2" else "k", lambda screen: f"Fencing of {displayed}" in screen)
+        tmux.press_until("F", has_dialog)
+        tmux.shows(f"The command is sent to {other}")
+        tmux.type_name(displayed)
+        tmux.confirm(APPLY_TIMEOUT_S)
+        until(lambda: "fenced" in event_codes(pair, other), 60)
+        assert pair.pids(displayed, "pulse") != old_pids
