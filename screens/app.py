@@ -133,6 +133,7 @@ class HbApp(BaseApp):
         self._has_new_data = False  # since the nodes' statuses were last compared
         self._recheck_pending = False
         self._banner_shown = False
+        self._first_action = ""  # the ID of an action that waits for the cluster's first status
         self._message: ShownMessage | None = None
         for custom_theme in theme.THEMES:
             self.register_theme(custom_theme)
@@ -284,6 +285,10 @@ class HbApp(BaseApp):
         if self.screen_stack:  # a timer may fire during shutdown
             self.update_welcome()
             self.dashboard.paint()
+            if self._first_action and self.model.status is not None:
+                action_id, self._first_action = self._first_action, ""
+                if self._is_idle():
+                    self.action_perform(action_id)
 
     def update_welcome(self) -> None:
         """Cover the dashboard while no target has a cluster, and uncover it as soon as one sends a status."""
@@ -470,14 +475,14 @@ class HbApp(BaseApp):
 
     # -- Switching clusters --------------------------------------------------------------------------------------------
 
-    def switch_cluster(self, targets: Sequence[str]) -> None:
-        """Connect to another cluster in the background, canceling any switch that is still in progress."""
-        self.run_worker(self.connect_to_cluster(targets), group="switch-cluster", exclusive=True, exit_on_error=False)
+    def switch_cluster(self, targets: Sequence[str], *, then: str = "") -> None:
+        job = self.connect_to_cluster(targets, then)
+        self.run_worker(job, group="switch-cluster", exclusive=True, exit_on_error=False)
 
     def reconnect_now(self, *, refused_too: bool = False) -> None:
         self.feed.reconnect_now(refused_too=refused_too)
 
-    async def connect_to_cluster(self, targets: Sequence[str]) -> None:
+    async def connect_to_cluster(self, targets: Sequence[str], then: str = "") -> None:
         self.leave_history()
         try:
             closing = self.feed.switch_cluster(targets)
@@ -486,6 +491,7 @@ class HbApp(BaseApp):
             return
         self.show_tab(OverviewTab.ID)
         self.dashboard.clear_filters()
+        self._first_action = then
         self.repaint()
         await closing  # last, because the new cluster may open a host key dialog in the meantime
 

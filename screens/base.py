@@ -217,8 +217,11 @@ class BaseApp(TypeaheadApp):
         """Update the screen from the model."""
         raise NotImplementedError
 
-    def switch_cluster(self, targets: Sequence[str]) -> None:
-        """Connect to another cluster in the background, canceling any switch that is still in progress."""
+    def switch_cluster(self, targets: Sequence[str], *, then: str = "") -> None:
+        """Connect to another cluster in the background, canceling any switch that is still in progress.
+
+        The action with the ID `then` runs when the first status arrives, unless the user is busy with something else.
+        """
         raise NotImplementedError
 
     def reconnect_now(self, *, refused_too: bool = False) -> None:

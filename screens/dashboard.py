@@ -293,8 +293,6 @@ class Dashboard(Screen[None]):
             labels["incident.inspect"] = views[step.view]
         if step.action is not None and self.model.read_only_reason() is None:
             labels["incident.fix"] = format_title(step.action, self.model)
-        elif step.action is None and step.command:
-            labels["incident.fix"] = format_message("tui-incident-copy", command=step.command)
         return [(key, label) for action_id, label in labels.items() if (key := self._find_action(action_id)[1])]
 
     def _describe_connection(self) -> Cell:

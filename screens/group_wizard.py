@@ -22,7 +22,7 @@ from textual.screen import ModalScreen
 from textual.timer import Timer
 from textual.widgets import Button
 
-from hbcore.api.client.public import ControlError
+from hbcore.api.client.public import ControlError, is_unfenced_pair
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
 from hbcore.api.schema.inventory import GroupConfigInfo, GroupDefaults
@@ -339,7 +339,8 @@ class GroupWizard(ModalScreen[None]):
                 page, self.catalog, has_checks=draft.has_checks, has_meta=source.has_option("meta")
             )
         if page == "policy":
-            return fields.build_policy_fields(draft, self.other_groups, source.has_option)
+            is_unfenced = self.model.status is None or is_unfenced_pair(self.model.status)
+            return fields.build_policy_fields(draft, self.other_groups, source.has_option, is_unfenced_pair=is_unfenced)
         requires_node = draft.config is not None and source.has_option("failback")  # every line of haresources has one
         return fields.build_basics_fields(draft, self.catalog.nodes, self.other_groups, requires_node=requires_node)
 

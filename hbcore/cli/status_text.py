@@ -26,6 +26,7 @@ from hbcore.api.analysis.split_brain_advice import find_acknowledgment, find_joi
 from hbcore.api.analysis.standbys import can_test_failover, describe_last_served, list_standbys
 from hbcore.api.analysis.summary import (
     count_links,
+    describe_idle_node,
     format_applying,
     format_instances,
     format_quorum,
@@ -326,7 +327,7 @@ def format_nodes(
     rows = [
         (
             node.name,
-            StateLabel(get_node_state(node)),
+            StateLabel(get_node_state(status, node)),
             _format_link_count(status, node),
             _format_fencing_state(get_fencing_state(status, node), unfenced.get(node.name)),
             node.version if with_groups else "",
@@ -351,8 +352,8 @@ def _format_fencing_state(state: str, risk: Risk | None) -> str:
 
 
 def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
-    if node.witness:
-        yield format_message("show-witness")
+    if note := describe_idle_node(status, node):
+        yield note
     yield from (reason.text for reason in node.reasons)
     if node.failures:
         yield _format_failures(node.failures)
@@ -488,10 +489,11 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     nodes = [
         (
             node.name,
-            StateLabel(get_node_state(node)),
+            StateLabel(get_node_state(status, node)),
             StateLabel(node.contact),
             _format_connectivity(node.connectivity),
             _format_failures(node.failures),
+            describe_idle_node(status, node),
         )
         for node in status.nodes
     ]

@@ -28,6 +28,7 @@ from hbcore.api.schema.status import (
     NodeState,
     NodeStatus,
     Protection,
+    StateOverride,
 )
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, redundancy
@@ -134,6 +135,11 @@ def build_status(
         groups=groups,
         fence_devices=list(chain.from_iterable(devices.values())),
         location_overrides=list(_build_overrides(context)),
+        state_overrides=[
+            StateOverride(kind="standby", subject=name)
+            for name, flags in context.node_flags.items()
+            if "standby" in flags and "standby_onfail" not in flags
+        ],
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
         alarms=[

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from hbcore.api.client.public import BookkeepingFilter
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages import format_message
 
 MERGE_WINDOW_S = 3.0  # nodes detect a failure at different times, and their clocks differ
-COMMAND_WINDOW_S = 10.0  # a peer receives the overrides of a command within this time
 MAX_LISTED_NODES = 3
 # These describe what the reporting node did. That two nodes both started a group must remain visible.
 OWN_ACTION_KINDS = ("start", "stop", "move")
@@ -29,15 +28,11 @@ def add_reporters(text: str, nodes: Sequence[str]) -> str:
 def merge_events(events: Sequence[ClusterEvent]) -> list[ClusterEvent]:
     """Replace equal reports from different nodes with the first one, whose text then names all of them.
 
-    A peer's receipt of overrides is omitted if the command that set them is listed. `events` and the result are in
-    chronological order.
+    Bookkeeping is omitted. `events` and the result are in chronological order.
     """
-    command_times = [event.at for event in events if event.code.startswith("asked-")]
     merged: list[tuple[ClusterEvent, list[str]]] = []
     latest: dict[tuple[str, str, str], tuple[ClusterEvent, list[str]]] = {}
-    for event in events:
-        if event.code == "rules-changed" and _is_near(event.at, command_times):
-            continue
+    for event in filter(BookkeepingFilter().accepts, events):
         key = event.code, event.subject, event.text
         first, nodes = latest.get(key, (event, []))
         if nodes and event.node not in nodes and event.at - first.at < MERGE_WINDOW_S and event.actor == first.actor:
@@ -46,18 +41,7 @@ def merge_events(events: Sequence[ClusterEvent]) -> list[ClusterEvent]:
             merged.append((event, [event.node]))
             if event.kind not in OWN_ACTION_KINDS:
                 latest[key] = merged[-1]
-    return [_name_reporters(event, nodes) for event, nodes in merged]
-
-
-def _is_near(at: float, sorted_times: Sequence[float]) -> bool:
-    return bisect_left(sorted_times, at - COMMAND_WINDOW_S) < bisect_left(sorted_times, at + MERGE_WINDOW_S)
-
-
-def _name_reporters(event: ClusterEvent, nodes: Sequence[str]) -> ClusterEvent:
-    if len(nodes) > 1:
-        return replace(event, text=add_reporters(event.text, nodes), text_ref=UNSET)
-    if event.code == "peer-two-way" and event.subject:  # a node that has just booted logs that the others "joined"
-        return replace(
-            event, text=format_message("tui-in-contact", node=event.node, peer=event.subject), text_ref=UNSET
-        )
-    return event
+    return [
+        replace(event, text=add_reporters(event.text, nodes), text_ref=UNSET) if len(nodes) > 1 else event
+        for event, nodes in merged
+    ]

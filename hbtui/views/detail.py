@@ -11,6 +11,7 @@ from itertools import islice
 
 from hbcore.api.client.public import (
     Outage,
+    describe_idle_node,
     describe_last_served,
     format_instances,
     format_progress,
@@ -181,10 +182,12 @@ def _render_state(style: StateStyle, nodes: Sequence[str], age_s: float | None) 
 
 
 def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> Lines:
-    style = get_node_style(node)
+    style = get_node_style(status, node)
     tone, contact = CONTACT_STYLES.get(node.contact, ("muted", node.contact))
     groups = [group.display_name for group in status.groups if node.name in group.nodes]
     lines = [heading_line(view.glyphs[style.glyph], style.tone, node.name), _render_state(style, (), None)]
+    if note := describe_idle_node(status, node):
+        lines.append(labeled_line("", (note, "calm")))
     lines += message_lines("why", node.reasons)
     lines.append(labeled_line("runs", (", ".join(groups) or _("nothing"), "text" if groups else "muted")))
     if _can_shut_down(status, node) and not groups:

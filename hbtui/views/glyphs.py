@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.client.public import get_node_state
-from hbcore.api.schema.status import NodeStatus
+from hbcore.api.schema.status import ClusterStatus, NodeStatus
 from hbcore.messages.i18n import _
 
 # A semantic style name, such as "ok", "bad", "warn" or "muted". `hbtui.theme.STYLES` defines them all.
@@ -212,6 +212,6 @@ def get_state_style(styles: Mapping[str, StateStyle], state: str) -> StateStyle:
     return replace(style, label=_(style.label))
 
 
-def get_node_style(node: NodeStatus) -> StateStyle:
+def get_node_style(status: ClusterStatus, node: NodeStatus) -> StateStyle:
     """Return the style of a node's state."""
-    return get_state_style(NODE_STYLES, get_node_state(node))
+    return get_state_style(NODE_STYLES, get_node_state(status, node))

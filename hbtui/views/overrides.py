@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from hbcore.api.client.public import is_in_standby
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.status import ClusterStatus, LocationOverride, StateOverride
 from hbcore.messages import format_message
@@ -84,8 +85,10 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
         )
 
     for node in status.nodes:
-        if verb := {"standby": "online", "maintenance": "maintenance-off"}.get(node.state):
-            yield make_entry(node.state, node.name, node.name, Action(verb=verb, node=node.name))
+        if is_in_standby(status, node):
+            yield make_entry("standby", node.name, node.name, Action(verb="online", node=node.name))
+        if node.state == "maintenance":
+            yield make_entry("maintenance", node.name, node.name, Action(verb="maintenance-off", node=node.name))
     for group in status.groups:
         if group.target_state == "stopped":
             yield make_entry("stopped", group.name, group.display_name, Action(verb="group-start", group=group.name))

@@ -13,6 +13,7 @@ from rich.cells import cell_len
 from hbcore.api.client.public import (
     Outage,
     count_links,
+    describe_idle_node,
     find_worst_replica,
     format_progress,
     get_address,
@@ -114,26 +115,28 @@ def build_node_table(status: ClusterStatus, view: ViewContext) -> tuple[tuple[Co
     kept = range(len(columns)) if view.width >= ALL_COLUMNS_MIN_WIDTH else (0, 1, 5)
     rows = []
     for node in status.nodes:
-        if view.row_filter is not None and not view.row_filter(_build_node_fields(node)):
+        if view.row_filter is not None and not view.row_filter(_build_node_fields(status, node)):
             continue
-        style, (links_up, links) = get_node_style(node), count_links(status, node)
+        style, (links_up, links) = get_node_style(status, node), count_links(status, node)
         link = best_link(list_links(status, node)) if node.name != status.node else None
         rtt_ms = link.rtt_ms if link is not None else None
         link_tone = "text" if links_up == links else "warn"
+        fencing = get_fencing_state(status, node)
+        idle = cell(note, "calm") if (note := describe_idle_node(status, node)) else NO_VALUE
         cells = (
             ((view.glyphs[style.glyph] + " ", style.tone), (short_names[node.name], "strong")),
             cell(style.label, style.tone),
             cell(f"{links_up}/{links}", link_tone) if links else NO_VALUE,
             cell(formatting.format_latency(rtt_ms), "warn" if (rtt_ms or 0) >= warntime_ms else "muted"),
-            _state_cell(FENCING_STYLES, get_fencing_state(status, node)),
-            cell(" ".join(groups_by_node[node.name])) if node.name in groups_by_node else NO_VALUE,
+            NO_VALUE if node.witness and fencing == "none" else _state_cell(FENCING_STYLES, fencing),
+            cell(" ".join(groups_by_node[node.name])) if node.name in groups_by_node else idle,
         )
         rows.append(Row(f"node:{node.name}", tuple(cells[index] for index in kept)))
     return tuple(columns[index] for index in kept), rows
 
 
-def _build_node_fields(node: NodeStatus) -> dict[str, str]:
-    state = f"{node.state} {get_node_style(node).label} {node.contact}"
+def _build_node_fields(status: ClusterStatus, node: NodeStatus) -> dict[str, str]:
+    state = f"{node.state} {get_node_style(status, node).label} {node.contact} {describe_idle_node(status, node)}"
     return {"name": node.name, "node": node.name, "state": state, "kind": "node"}
 
 
@@ -177,7 +180,7 @@ def select_expanded(
 def list_problems_first(rows: list[Row], status: ClusterStatus) -> list[Row]:
     """Move the rows of failing nodes or groups, with their resources, to the top of a table that has to scroll."""
     keys = {f"group:{group.name}" for group in status.groups if _has_problem(group)}
-    keys |= {f"node:{node.name}" for node in status.nodes if get_node_style(node).tone == "bad"}
+    keys |= {f"node:{node.name}" for node in status.nodes if get_node_style(status, node).tone == "bad"}
     first: list[Row] = []
     rest: list[Row] = []
     section = rest

@@ -12,6 +12,7 @@ from typing import Literal
 
 from rich.cells import cell_len
 from rich.segment import Segment
+from rich.text import Text
 from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding
@@ -179,7 +180,7 @@ class TextInput(Input):
 
 
 class ChoiceInput(Select[str], inherit_bindings=False):
-    """A drop-down list that leaves Up, Down and Enter to the form."""
+    """A drop-down list that leaves Up, Down and Enter to the form. Typing selects a choice, open or not."""
 
     BINDINGS = [
         Binding("space", "show_overlay", show=False),
@@ -192,7 +193,8 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         labels.setdefault(value, value)  # a configured value that is not among the choices must survive an edit
         self.choices = list(labels)
         self._labels = labels
-        options = [(Content(label), choice) for choice, label in labels.items()]
+        self._typed = ""
+        options = [(Text(label), choice) for choice, label in labels.items()]  # Textual does not search a Content
         super().__init__(options, value=value, allow_blank=False, compact=True)
 
     def on_mount(self, event: events.Mount) -> None:
@@ -212,10 +214,23 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         self._labels[""] = label
         value = self.value
         with self.prevent(Select.Changed):
-            self.set_options((Content(text), choice) for choice, text in self._labels.items())
+            self.set_options((Text(text), choice) for choice, text in self._labels.items())
             self.value = value
             # An unchanged value would keep its old label on the screen.
             self.mutate_reactive(Select.value)  # type: ignore[misc]
+
+    def on_key(self, event: events.Key) -> None:
+        """Select the first choice that starts with what has been typed. A key of the screen does not begin a word."""
+        letter = (event.character or "").lower() if event.is_printable else ""
+        words = [self._typed + letter] if letter and self._typed else []
+        words += [letter] if letter and event.key not in self.screen.active_bindings else []
+        self._typed = ""
+        for word in words:
+            matches = [choice for choice, label in self._labels.items() if label.lower().startswith(word)]
+            if matches and event.key != "space":
+                event.stop()
+                self._typed, self.value = word, matches[0]
+                return
 
     def action_cycle(self, step: int) -> None:
         self.value = self.choices[(self.choices.index(str(self.value)) + step) % len(self.choices)]

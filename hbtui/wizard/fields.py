@@ -69,9 +69,9 @@ def build_basics_fields(
 
 
 def build_policy_fields(
-    draft: GroupDraft, other_groups: Sequence[str], has_option: Callable[[str], bool]
+    draft: GroupDraft, other_groups: Sequence[str], has_option: Callable[[str], bool], *, is_unfenced_pair: bool = True
 ) -> list[FormField]:
-    """Return the checks, options, constraints and clone settings that the backend has."""
+    """Return the checks, options, constraints and clone settings that the backend has, and that can have an effect."""
     fields: list[FormField] = []
     if has_option("check"):
         for prefix in draft.check_prefixes:
@@ -80,7 +80,8 @@ def build_policy_fields(
                             help="Must answer with a success status. A path is requested from 127.0.0.1.")  # fmt: skip
             fields += [*_build_check_fields(kind, url, prefix), _build_leader_field(prefix)]
     for option in GROUP_OPTIONS.values():
-        if has_option(option.name):
+        is_idle = option.key == "unfenced_disk" and not is_unfenced_pair and not draft.options.get(option.name)
+        if has_option(option.name) and not is_idle:
             fields += _build_option_fields(option, draft)
     constraints = (
         FormField("starts-after", "Starts after", help="Starts after these groups. Stops before one it runs with."),

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from hbcore.api.client.public import Incident, NextAction
 from hbcore.messages import format_message
-from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import headline
 from screens.actions.group import open_logs
 from screens.base import BaseApp, UiAction
@@ -41,7 +40,7 @@ def _find_fix_blocker(app: BaseApp) -> str | None:
     incident = find_incident(app)
     if incident is None:
         return format_message("tui-no-alarms")
-    return None if incident.action.command else format_message("tui-incident-no-command")
+    return None if incident.action.action is not None else format_message("tui-incident-no-command")
 
 
 def _is_listed(app: BaseApp) -> bool:
@@ -58,18 +57,14 @@ def inspect(app: BaseApp) -> None:
 
 
 def fix(app: BaseApp) -> None:
-    """Confirm the command of the next action. One that the TUI cannot send is copied instead."""
-    step = _get_next_action(app)
-    if step.action is None:
-        copy_to_clipboard(app, step.command)
-    else:
-        app.confirm(step.action)
+    if (action := _get_next_action(app).action) is not None:
+        app.confirm(action)
 
 
 ACTIONS = (
     UiAction("incident.inspect", "i", "Inspect incident", inspect,
              "Show the logs, events, links or fence devices that explain it", "cluster", footer=4,
              blocker=_find_inspect_blocker, suggested=_is_listed),
-    UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action, or copy its command",
+    UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action",
              "cluster", footer=3, blocker=_find_fix_blocker, suggested=_is_listed),
 )  # fmt: skip

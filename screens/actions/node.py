@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from hbcore.api.client.public import is_in_standby
 from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.status import GroupStatus
@@ -28,6 +29,11 @@ def is_in_state(state: str, app: BaseApp) -> bool:
 
 def is_not_in_state(state: str, app: BaseApp) -> bool:
     return not is_in_state(state, app)
+
+
+def has_standby(app: BaseApp) -> bool:
+    node, status = app.model.selected_node(), app.model.status
+    return node is not None and status is not None and is_in_standby(status, node)
 
 
 def is_lost(app: BaseApp) -> bool:
@@ -77,9 +83,9 @@ def find_test_blocker(app: BaseApp) -> str | None:
 
 ACTIONS = (
     UiAction("node.standby", "s", "Standby", partial(confirm_on_node, "standby"), "Move all groups off the node",
-             "nodes", NODE, mutates=True, requires="standby", footer=1, when=partial(is_not_in_state, "standby")),
+             "nodes", NODE, mutates=True, requires="standby", footer=1, when=lambda app: not has_standby(app)),
     UiAction("node.online", "s", "Online", partial(confirm_on_node, "online"), "Let the node run groups again",
-             "nodes", NODE, mutates=True, requires="online", footer=1, when=partial(is_in_state, "standby")),
+             "nodes", NODE, mutates=True, requires="online", footer=1, when=has_standby),
     UiAction("node.takeover", "t", "Takeover", partial(confirm_on_node, "takeover"), "Move groups to the node",
              "nodes", NODE, mutates=True, requires="takeover", footer=2, blocker=find_takeover_blocker),
     UiAction("node.maintenance", "M", "Maintenance", partial(confirm_on_node, "maintenance-on"),

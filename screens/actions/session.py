@@ -13,6 +13,7 @@ from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views.preview import format_undo_title
+from screens.actions.node import has_standby
 from screens.base import BaseApp, UiAction, View
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
@@ -58,7 +59,7 @@ def copy_selection(app: BaseApp) -> None:
     node = model.selected_node()
     group = model.selected_group()
     if kind == "node" and node is not None:
-        action = Action(verb="online" if node.state == "standby" else "standby", node=node.name)
+        action = Action(verb="online" if has_standby(app) else "standby", node=node.name)
     elif kind in ("group", "resource") and group is not None:
         destination = next(iter(model.list_destinations("group-move", group.name)), None)
         action = Action(verb="group-move" if destination else "group-stop", group=group.name, node=destination)

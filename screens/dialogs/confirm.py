@@ -11,7 +11,6 @@ and is not an undo, whose content the user has not chosen.
 
 from __future__ import annotations
 
-import math
 import time
 
 import msgspec
@@ -45,7 +44,6 @@ from screens.base import BaseApp
 from screens.dialogs.command_options import CommandOptions
 from screens.dialogs.overlap import FencingOfferDialog, OverlapDialog
 
-CONFIRM_DELAY_S = 3.0
 MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
 SUCCESS_TIMEOUT_S = 10.0
@@ -134,7 +132,6 @@ class ConfirmDialog(ModalScreen[bool]):
         self._given_name = confirm_name
         self._warning = warning
         self._key_hint = ""  # the message code that says why the last key did nothing
-        self._armed_at: float | None = None
         self._shown_title = ""
         command = operation.command
         is_adjustable = isinstance(command, Action) and operation.undoes is None
@@ -193,10 +190,7 @@ class ConfirmDialog(ModalScreen[bool]):
         return bool(self.accepted_names) and typed not in map(str.lower, self.accepted_names)
 
     def find_blocker(self) -> str | None:
-        """Return the reason why the preview cannot be applied now, "" if that is evident, or None if it can be.
-
-        For the riskiest plans, this also starts the countdown once the name is typed, and resets it while it is wrong.
-        """
+        """Return the reason why the preview cannot be applied now, "" if that is evident, or None if it can be."""
         preview = self.operation.preview
         now = self.model.clock()
         if self.options is not None and self.options.error:
@@ -208,14 +202,7 @@ class ConfirmDialog(ModalScreen[bool]):
         source = self.model.store.sources.get(self.operation.target, self.model.source)
         if self.level >= CONSENT_LEVEL and source.age(now) > MAX_STATUS_AGE_S:
             return format_message("tui-plan-stale", age=formatting.format_age(source.age(now)))
-        if self.name_missing:
-            self._armed_at = None
-            return format_message("tui-plan-type", name=self.accepted_names[0])
-        if self.level >= CONSENT_LEVEL:
-            self._armed_at = self._armed_at or now + CONFIRM_DELAY_S
-            if now < self._armed_at:
-                return format_message("tui-plan-countdown", seconds=math.ceil(round(self._armed_at - now, 3)))
-        return None
+        return format_message("tui-plan-type", name=self.accepted_names[0]) if self.name_missing else None
 
     # -- Preview -------------------------------------------------------------------------------------------------------
 
@@ -262,7 +249,6 @@ class ConfirmDialog(ModalScreen[bool]):
         """Request a new preview, and show it with the message `note`. Nothing can be applied until it arrives."""
         self.is_loading = True
         self.note = note
-        self._armed_at = None
         self._key_hint = ""
         if self.focused is self.name_input:
             self.set_focus(None)

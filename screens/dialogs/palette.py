@@ -14,7 +14,7 @@ from typing import Any, cast
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content, Span
 
-from hbcore.api.client.public import VERB_COMMANDS
+from hbcore.api.client.public import VERB_COMMANDS, is_in_standby
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
@@ -56,7 +56,7 @@ def iter_commands(app: BaseApp, query: str = "") -> Iterator[PaletteEntry]:
 
 def _iter_actions(status: ClusterStatus, query: str) -> Iterator[tuple[str, Action]]:
     for node in status.nodes:
-        verb = "online" if node.state == "standby" else "standby"
+        verb = "online" if is_in_standby(status, node) else "standby"
         yield f"{verb} {node.name}", Action(verb=verb, node=node.name)
         yield f"takeover {node.name}", Action(verb="takeover", node=node.name)
         mode = "off" if node.state == "maintenance" else "on"

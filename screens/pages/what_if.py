@@ -69,13 +69,13 @@ class WhatIfPage(TableDetailView):
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         status = self.model.status
+        if status is None:
+            return []
         rows = []
-        for node in status.nodes if status else ():
-            style = get_node_style(node)
+        for node in status.nodes:
+            style = get_node_style(status, node)
             mark = view.glyphs.bad if node.name in self.failed_nodes else " "
-            groups = (
-                " ".join(group.display_name for group in status.groups if node.name in group.nodes) if status else ""
-            )
+            groups = " ".join(group.display_name for group in status.groups if node.name in group.nodes)
             kept = f"  {format_message('tui-whatif-marked')}" if node.name in self.marked else ""
             cells: tuple[Cell, ...] = (
                 ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong"), (kept, "muted")),

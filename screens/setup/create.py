@@ -1,28 +1,26 @@
-"""Create a cluster, as `hbctl cluster setup` does, followed by `resource check`, `fence add` and `alert add`."""
+"""Create a cluster, as `hbctl cluster setup` does, followed by `fence add` and `alert add`.
+
+The cluster has no group at first. The flow ends in the group wizard, which needs the running nodes.
+"""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
-from ipaddress import ip_address, ip_network
 
 from msgspec.structs import replace
-from textual import on
 
 from hbcore.admin.provision.facade import CheckedPlan, SetupOptions, select_local_daemon
-from hbcore.api.client.public import SUDO_PREFIX, ControlError, find_profile, has_role, list_ssh_hosts
+from hbcore.api.client.public import SUDO_PREFIX, ControlError, list_ssh_hosts
 from hbcore.api.requests.alert import AddAlertRecipient
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.fence import AddFenceDevice
-from hbcore.api.requests.health_check import CheckSettings, SetResourceCheck
 from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.formatting import split_names
-from hbtui.widgets.form import Form, FormField
-from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
-from hbtui.wizard.resources import DEFAULT_CHECK_PATH
-from screens.dialogs.overlap import OverlapDialog
+from hbtui.widgets.form import FormField
+from hbtui.widgets.form_fields import validate_ip_address
 from screens.setup.flow import (
     REMEMBER_FIELD,
     SUDO_FIELD,
@@ -55,7 +53,7 @@ def build_node_fields() -> list[FormField]:
     return [
         FormField("nodes", "Nodes", example="root@node1 root@node2", required=True, validate=validate_servers,
                   suggestions=list_ssh_hosts(),
-                  help="Two or more [USER@]HOST[:PORT]. The service prefers the first."),
+                  help="Two or more [USER@]HOST[:PORT], separated by spaces."),
         SUDO_FIELD,
         REMEMBER_FIELD,
         FormField("witnesses", "Witness", example="root@node3", advanced=True, validate=validate_hosts,
@@ -64,58 +62,16 @@ def build_node_fields() -> list[FormField]:
                   help="The first node's interfaces for heartbeats, separated by spaces."),
         FormField("ping", "Ping node", "the default gateway", advanced=True, validate=validate_ip_address,
                   help="An address that tells a node whether it is still connected to the network."),
-        FormField("profile", "Timing profile", kind="choice", advanced=True,
-                  choices=[("", _("automatic")), "standard", "vm", "fast"],
-                  help="The default is standard. Choose vm for virtual machines that are sometimes paused."),
         FormField("overwrite", "Overwrite", "replace another configuration (--overwrite)", kind="toggle",
                   advanced=True, help="The old files are kept as backups. hbcored must be stopped."),
     ]  # fmt: skip
 
 
-def find_web_server(services: Sequence[str]) -> str | None:
-    return next((name for name in services if has_role(name, "web")), None)
-
-
-def choose_example_address(networks: Sequence[str]) -> str:
-    """Return a host address in the first of the networks. It may be in use."""
-    network = ip_network(networks[0] if networks else "192.0.2.0/24")
-    return str(network[min(100, network.num_addresses - 2)])
-
-
-def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> list[FormField]:
-    def validate_address(text: str) -> str | None:
-        parts = text.split("/")
-        if (error := validate_ip_prefix("/".join(parts[:2]))) or len(parts) > 2:
-            return error
-        ip = ip_address(parts[0])
-        if ip.version == 4 and not any(ip in ip_network(network) for network in networks):
-            return format_message("tui-create-subnet", networks=", ".join(networks))
-        return None
-
-    names = dict.fromkeys(service.removeprefix("systemd:") for service in services)
-    # A database is not offered, because it needs storage, which setup does not add.
-    installed = [name for name in names if find_profile(name) and not has_role(name, "database")]
-    return [
-        FormField("address", "Virtual IP", example=choose_example_address(networks), validate=validate_address,
-                  help="An unused address for clients to connect to. It moves with the service."),
-        FormField("services", "Services", "none", suggestions=installed,
-                  help="The systemd units to run where the virtual IP is, separated by spaces."),
-        FormField("check", "Health check", kind="choice", choices=[("", _("none")), ("http", "HTTP"), ("tcp", "TCP")],
-                  visible_if=lambda v: bool(v["services"]), help="Notices a service that runs but no longer answers."),
-        FormField("http", "URL or path", default=DEFAULT_CHECK_PATH, required=True, validate=validate_url,
-                  visible_if=lambda v: bool(v["services"]) and v["check"] == "http",
-                  help="Must answer with a success status. A path is requested from the virtual IP."),
-        FormField("tcp", "Port", example="80", required=True,
-                  visible_if=lambda v: bool(v["services"]) and v["check"] == "tcp",
-                  help="[HOST:]PORT that must accept a connection."),
-        FormField("name", "Group name", "automatic", visible_if=lambda v: bool(v["address"] or v["services"])),
-        FormField("test", "Test failover", "move it to every node and back", kind="toggle",
-                  visible_if=lambda v: bool(v["address"] or v["services"]),
-                  help="The failover test interrupts the service briefly at each move."),
-    ]  # fmt: skip
-
-
 def build_protection_fields(nodes: Sequence[str]) -> Iterator[FormField]:
+    yield FormField(
+        "profile", "Timing profile", kind="choice", choices=[("", _("automatic")), "standard", "vm", "fast"],
+        help="The default is standard. Choose vm for virtual machines that are sometimes paused.",
+    )  # fmt: skip
     yield FormField(
         "agent", "Fence agent", "none", suggestions=COMMON_FENCE_AGENTS,
         help="Powers off an unreachable node. Databases and shared disks need this.",
@@ -142,29 +98,19 @@ class CreateClusterFlow(ProvisionFlow):
         super().__init__(_("Create cluster"))
         values = build_host_values("nodes", targets)
         self.hosts = FormStep(_("Nodes"), format_message("tui-create-nodes"), build_node_fields(), values)
-        self.service = FormStep(_("Service"), "", build_service_fields((), ()))
         self.protection = FormStep(_("Protection"), format_message("tui-create-protection"), ())
         self.review = ReviewStep(
             self,
-            self.check_service,
+            lambda: self.session.check_cluster(self.build_options()),
             _("Create cluster"),
             describe=self.describe_extras,
             command=self.format_command,
         )
         self.progress = RunStep(self, self.create, _("Start"), _("Open dashboard"))
         self.servers: Sequence[str] = ()  # the names of the nodes that are not witnesses
-        self._proposed_check = ""
-        self._exclusive = ""  # the answer to the question about the services
+        self._is_resumed = False  # the cluster may then have its groups already
         checks = CheckStep(self, self.check_hosts, _("Checks"))
-        self.steps = [self.hosts, checks, self.service, self.protection, self.review, self.progress]
-
-    @on(Form.Changed)
-    def propose_check(self, event: Form.Changed) -> None:
-        """Select the HTTP check for a web server, unless the user chose otherwise."""
-        values = self.service.form.values
-        if event.key == "services" and values["services"] and values["check"] == self._proposed_check:
-            self._proposed_check = "http" if find_web_server(values["services"].split()) else ""
-            self.service.form.set_values({"check": self._proposed_check})
+        self.steps = [self.hosts, checks, self.protection, self.review, self.progress]
 
     def build_host_options(self) -> SetupOptions:
         values = self.hosts.form.values
@@ -173,44 +119,25 @@ class CreateClusterFlow(ProvisionFlow):
             witnesses=tuple(list_targets(values["witnesses"], values["sudo"])),
             interfaces=tuple(split_names(values["interfaces"])),
             ping=values["ping"],
-            profile=values["profile"],
             overwrite=bool(values["overwrite"]),
         )
 
     def build_options(self) -> SetupOptions:
-        values = self.service.form.values
-        return replace(
-            self.build_host_options(),
-            address=values["address"],
-            services=tuple(values["services"].split()),
-            name=values["name"],
-            exclusive=self._exclusive,
-            test_failover=bool(values["test"]),
-            fence_agent=self.protection.form.values.get("agent", ""),
-        )
+        values = self.protection.form.values
+        return replace(self.build_host_options(), profile=values["profile"], fence_agent=values["agent"])
 
     def format_command(self) -> str:
         options = self.build_options()
-        pairs = [("address", options.address), *(("service", name) for name in options.services)]
-        pairs += [("name", options.name), ("exclusive", options.exclusive)]
-        pairs += [("witness", host) for host in options.witnesses]
+        pairs = [("witness", host) for host in options.witnesses]
         pairs += [*(("interface", name) for name in options.interfaces), ("ping", options.ping)]
         pairs += [("profile", options.profile)]
-        flags = {"test-failover": options.test_failover, "overwrite": options.overwrite}
-        flags["sudo"] = bool(self.hosts.form.values["sudo"])
+        flags = {"overwrite": options.overwrite, "sudo": bool(self.hosts.form.values["sudo"])}
         words = [*options.servers, *(word for name, value in pairs if value for word in (f"--{name}", value))]
         words += [f"--{name}" for name, is_set in flags.items() if is_set]
         return shlex.join(["hbctl", "cluster", "setup", *(word.removeprefix(SUDO_PREFIX) for word in words)])
 
     def build_extras(self) -> Iterator[tuple[str, ChangeRequest]]:
         """Yield the changes that need the running cluster, each with its description."""
-        values = self.service.form.values
-        if kind := values["check"]:
-            services = values["services"].split()
-            service = find_web_server(services) or services[-1]
-            check = CheckSettings(http=values["http"] or None, tcp=values["tcp"] or None)
-            text = format_message("tui-create-add-check", service=service, target=values[kind])
-            yield text, SetResourceCheck(resource=service, check=check)
         values = self.protection.form.values
         for node in self.servers if values["agent"] else ():
             params = dict(word.split("=", 1) for word in shlex.split(values[f"params:{node}"]))
@@ -222,36 +149,21 @@ class CreateClusterFlow(ProvisionFlow):
             yield format_message("tui-create-add-alert"), AddAlertRecipient(name=ALERT_NAME, url=url.encode())
 
     def describe_extras(self) -> list[str]:
-        code = "tui-create-verify-test" if self.build_options().test_failover else "tui-create-verify"
-        return [format_message(code), *(text for text, __ in self.build_extras())]
+        return [format_message("tui-create-verify"), *(text for text, __ in self.build_extras())]
 
     async def check_hosts(self) -> CheckedPlan:
-        """Check the hosts without a service, and adapt the later forms to what they have."""
+        """Check the hosts, and adapt the later steps to what they have."""
         options = self.build_host_options()
         result = await self.session.check_cluster(options)
         if result.plan is not None:
             self.servers = result.plan.nodes[: len(options.servers)]
-            self.service.intro.update(
-                format_message("tui-create-resume" if result.is_resumed else "tui-create-service")
-            )
-            self.service.form.set_fields(build_service_fields(result.networks, result.services))
-            self.protection.form.set_fields(list(build_protection_fields(self.servers)))
+            self._is_resumed = result.is_resumed
+            self.progress.next_label = _("Open dashboard") if result.is_resumed else _("Add group")
+            form = self.protection.form
+            form.set_fields(list(build_protection_fields(self.servers)))
+            is_virtual = any(message.code == "setup-virtual-machines" for message in result.plan.summary)
+            form.show_errors({}, {"profile": format_message("tui-create-virtual")} if is_virtual else {})
         return result
-
-    async def check_service(self) -> CheckedPlan:
-        """Plan the whole setup, after asking whether two copies of the services may run at once if that is unknown."""
-        result = await self.session.check_cluster(self.build_options())
-        if result.overlap is None:
-            return result
-        self._exclusive = await self.app.push_screen_wait(OverlapDialog(result.overlap))
-        if not self._exclusive:
-            raise ControlError("action-no-changes")
-        return await self.session.check_cluster(self.build_options())
-
-    def show_step(self, index: int) -> None:
-        if index < self.steps.index(self.review):  # the services may change, and so may the user's mind
-            self._exclusive = ""
-        super().show_step(index)
 
     async def create(self) -> list[Line]:
         outcome = await self.progress.run_plan(self.review.result, self.describe_extras())
@@ -271,4 +183,4 @@ class CreateClusterFlow(ProvisionFlow):
     def finish(self) -> None:
         targets = [select_local_daemon(target) for target in self.build_options().servers]
         remember_cluster(self.app, self.hosts.form.values["remember"], targets)
-        self.app.switch_cluster(targets)
+        self.app.switch_cluster(targets, then="" if self._is_resumed else "group.add")

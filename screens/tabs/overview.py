@@ -22,7 +22,6 @@ from screens.pages.detail import DetailPage
 DETAIL_MIN_WIDTH = 120  # of the terminal
 DETAIL_WIDTH = 37
 TABLES_FULL_WIDTH = 102  # with all columns; the detail pane takes half of any further width
-DETAIL_EVENTS = 5
 LATEST_EVENTS = 60  # the events tab has them all
 # All groups start expanded if that leaves this many lines of the terminal for the frame, alarms and events.
 EXPAND_ALL_SPARE_LINES = 14
@@ -69,7 +68,7 @@ class OverviewTab(View):
         self.nodes.follow_cursor = self.groups.follow_cursor = True
         self.events = LiveTable("", model.glyphs, follow_top=True, id="events").add_class("-ruled")
         self.events.header_height = 0
-        self.detail = DetailPane(model, "", DETAIL_EVENTS)
+        self.detail = DetailPane(model, "", max_events=0)  # they are below the tables
         self._group_table = overview.GroupTable()
         self._expanded: set[str] = set()
         self._events_key: object = None

@@ -19,13 +19,12 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
 from hbcore.api.schema.agents import JournalEntry
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus, StateOverride
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.state.command_log import describe_result
 from hbtui.widgets.live_table import LiveTable
 from screens.app import TABS, HbApp
 from screens.dialogs.action_lists import ActionMenu, HelpDialog
-from screens.dialogs.confirm import CONFIRM_DELAY_S
 from screens.dialogs.palette import iter_commands
 from screens.pages.settings import find_key_conflict
 from tests.support.tui.memory_cluster import (
@@ -264,17 +263,16 @@ async def test_reachable_node_is_offered_fencing_and_cannot_be_confirmed_off() -
 
 
 @pytest.mark.system
-async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None:
+async def test_manual_fence_confirmation_requires_the_name() -> None:
     async with running_tui(NARROW, status_with_lost_peer()) as tui:
         await tui.select(NODE2_ROW)
         await tui.press("F")
         await tui.shows("Confirm that node2 is off", "verified that node2 is powered off", "Type node2", "Esc Cancel")
-        dialog, now = await tui.wait_for_preview(), tui.app.model.clock()
-        tui.app.model.clock = lambda: now  # freeze the countdown, in case the host is slow
-        await tui.press(*"node2", "enter", "y")
-        await tui.shows("y is enabled in 3")
-        assert dialog.sent_at is None
-        tui.app.model.clock = lambda: now + CONFIRM_DELAY_S
+        dialog = await tui.wait_for_preview()
+        await tui.press(*"node", "enter")
+        assert dialog.find_blocker() and dialog.sent_at is None
+        await tui.press("2", "enter")
+        assert dialog.find_blocker() is None and dialog.sent_at is None
         await tui.confirm()
         assert [(action.verb, action.confirm_off) for action in executed(tui)] == [("fence", True)]
 
@@ -296,11 +294,7 @@ async def test_refused_fence_confirmation_can_ignore_arp_after_typing_the_name(m
         await tui.shows("still responds", "ignore replies")
         await tui.press("o")
         await tui.shows("Type node2")
-        now = model.clock()
-        model.clock = lambda: now
         await tui.press(*"node2", "enter")
-        await tui.shows("y is enabled in 3")
-        model.clock = lambda: now + CONFIRM_DELAY_S
         await tui.confirm()
         assert [(action.confirm_off, action.ignore_arp) for action in executed(tui)] == [(True, True)]
 
@@ -573,3 +567,24 @@ async def test_key_of_a_hidden_tab_says_why_it_is_hidden() -> None:
         get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
         await tui.press("7")
         await tui.shows("backend does not support it")
+
+
+async def test_rebooting_standby_is_shown_as_such_and_can_be_brought_online() -> None:
+    status = healthy_status()
+    nodes = [status.nodes[0], replace(status.nodes[1], state="offline", contact="left")]
+    status = replace(status, nodes=nodes, state_overrides=[StateOverride(kind="standby", subject=NODE2)])
+    async with running_tui(NARROW, status) as tui:
+        await tui.select(NODE2_ROW)
+        await tui.shows("node2 is in standby, and is rebooting or stopped", "s Online")
+        assert "OFFLINE" not in tui.text and tui.text.count("rebooting or stopped") == 2
+        await tui.press("s")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="online", node=NODE2)
+
+
+async def test_standby_that_falls_silent_is_unreachable_and_a_witness_is_marked() -> None:
+    status = healthy_status()
+    nodes = [status.nodes[0], replace(status.nodes[1], state="offline", contact="lost", witness=True)]
+    status = replace(status, nodes=nodes, state_overrides=[StateOverride(kind="standby", subject=NODE2)])
+    async with running_tui(NARROW, status) as tui:
+        await tui.shows("unreachable", "witness")
+        assert "rebooting" not in tui.text

@@ -136,7 +136,7 @@ async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> No
 
 
 @pytest.mark.system
-async def test_detail_pane_shows_the_events_and_script_output_of_the_selection() -> None:
+async def test_detail_pane_shows_the_script_output_of_the_selection_and_repeats_no_event() -> None:
     async with running_tui(WIDE, shop_status()) as tui:
 
         async def get_output(params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
@@ -148,10 +148,13 @@ async def test_detail_pane_shows_the_events_and_script_output_of_the_selection()
         tui.cluster.emit_event("start", "it was restarted", about=WEB)
         await tui.press("tab")
         await tui.shows("apache2: port in use")
-        assert tui.text.count("it was restarted") == 2
+        assert tui.text.count("it was restarted") == 1
+        await tui.press("enter")
+        await tui.shows("EVENTS", "it was restarted")
+        await tui.press("escape")
         await tui.press("down")
         await tui.shows("postgresql: port in use")
-        assert tui.text.count("it was restarted") == 1 and "apache2" not in tui.text
+        assert "apache2" not in tui.text
 
 
 async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None:

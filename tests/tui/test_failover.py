@@ -63,7 +63,6 @@ async def test_only_the_selected_incident_is_acknowledged() -> None:
 
 async def test_acknowledgment_that_needs_consent_asks_for_the_name(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(memory_cluster.LEVEL_BY_VERB, "acknowledge", 4)
-    monkeypatch.setattr("screens.dialogs.confirm.CONFIRM_DELAY_S", 0.0)
     status = shop_status()
     group = status.groups[0]
     alarm = make_alarm("alarm-split-brain", "it ran on two nodes", status.at, group.name)

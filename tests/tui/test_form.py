@@ -150,3 +150,16 @@ async def test_file_editor_keeps_the_bytes_that_it_cannot_show(monkeypatch: pyte
         await tui.press("end", "b", "ctrl+r")
         await tui.until(lambda: bool(sent))
     assert sent[0].files == {"ha.cf": data.replace(b"node a", b"node ab")}
+
+
+@pytest.mark.parametrize("opens_list", [False, True])
+async def test_typing_selects_a_choice(opens_list: bool) -> None:
+    async with running_tui(NARROW) as tui:
+        field = FormField("name", "Name", kind="choice", choices=["automatic", "standard", "[b]vm", "fast"])
+        dialog = FormDialog("Title", [field], build_request)
+        await tui.app.push_screen(dialog)
+        await tui.shows("automatic")
+        await tui.press(*(["space", *"fast", "enter"] if opens_list else "fast"))
+        assert dialog.form.values == {"name": "fast"}
+        await tui.press("left")
+        await tui.shows("[b]vm")

@@ -19,6 +19,7 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.changes import RequestParams
 from hbcore.api.schema.inventory import DrbdResourceInfo, NodeInventory, ServiceInfo
+from hbcore.api.schema.status import FenceDeviceStatus
 from hbcore.daemon.api.backend import ABILITIES
 from hbcore.messages import format_message
 from hbtui.views.glyphs import ASCII, Glyphs
@@ -353,3 +354,25 @@ def test_every_installed_agent_is_found_with_a_few_letters(tmp_path: Path) -> No
     replacement = catalog.build_resource("ocf:heartbeat:IPaddr2", [])
     assert replacement is not None and replacement.kind == "address"
     assert catalog.build_resource("ocf:heartbeat:galera", []) is None
+
+
+@pytest.mark.system
+async def test_edit_of_an_address_starts_in_its_field(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        await tui.select(f"resource:{VIP}/{VIP}")
+        wizard = await open_wizard(tui, "e")
+        await tui.press(*"10.0.0.9")
+        assert wizard.form.values == {ADDRESS_KEY: "10.0.0.9"}
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("agent", "is_offered"), [("", True), ("fence_ipmilan", False)])
+async def test_unfenced_disk_is_offered_only_to_a_pair_without_fencing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, agent: str, is_offered: bool
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        devices = [FenceDeviceStatus(node=node, agent=agent) for node in tui.app.model.node_names if agent]
+        tui.cluster.update_status(fence_devices=devices)
+        await tui.until(lambda: tui.app.model.status is not None and tui.app.model.status.fence_devices == devices)
+        wizard = await open_wizard(tui, "a")
+        assert any(field.key == "unfenced-disk" for field in wizard.get_fields("policy")) == is_offered

@@ -27,7 +27,7 @@ from hbcore.admin.keepalived.importer import ImportResult, import_keepalived
 from hbcore.admin.keepalived.sources import fetch_files, parse_sources
 from hbcore.admin.provision import migration
 from hbcore.admin.provision.checklist import CheckIssue, Checklist, CheckState, build_checklist
-from hbcore.admin.provision.hosts import Host, check_compatible, inspect_host, is_local_root, list_common_networks
+from hbcore.admin.provision.hosts import Host, check_compatible, inspect_host, is_local_root
 from hbcore.admin.provision.new_node import plan_new_node
 from hbcore.admin.provision.plan import WAIT_TIMEOUT_S, ProvisionOutcome, ProvisionPlan, ProvisionStep, preview
 from hbcore.admin.provision.setup import SetupOptions, plan_setup
@@ -38,7 +38,7 @@ from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.requests.nodes import AddNode, ReplaceNode
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult, OverlapQuestion
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 
 __all__ = [
     "CheckState",
@@ -60,20 +60,14 @@ class CheckedPlan(Struct, frozen=True):
     Attributes:
         checklist: The results of the checks.
         plan: What remains to be done; None if a check failed.
-        services: The resource scripts and systemd services that all inspected hosts have.
-        networks: The IPv4 subnets that they share.
         is_resumed: A host already has the requested cluster's configuration.
         holders: After an import, the nodes on which keepalived has virtual IPs.
-        overlap: That of the plan, even if a check failed.
     """
 
     checklist: Checklist
     plan: ProvisionPlan | None = None
-    services: Sequence[str] = ()
-    networks: Sequence[str] = ()
     is_resumed: bool = False
     holders: Sequence[str] = ()
-    overlap: OverlapQuestion | None = None
 
 
 def select_local_daemon(target: str) -> str:
@@ -129,21 +123,13 @@ class ProvisionSession:
     # -- Planning, which changes nothing -------------------------------------------------------------------------------
 
     async def check_cluster(self, options: SetupOptions) -> CheckedPlan:
-        """Plan `hbctl cluster setup`."""
+        """Plan `hbctl cluster setup` for a cluster without a group."""
 
         def build(hosts: list[Host]) -> CheckedPlan:
             plan = plan_setup(options, self._open_host, contextlib.ExitStack(), self._report)
             plan = replace(plan, findings=[f for f in plan.findings if f.code != "no-group"])  # it is asked for later
-            is_probed = options.address and not any(host.survey.daemon_running for host in hosts)
-            skipped = [*([] if is_probed else ["address"]), *([] if options.services else ["services"])]
-            servers = hosts[: len(options.servers)]
-            return replace(
-                _summarize(plan, plan.nodes, skipped),
-                services=sorted(set.intersection(*(set(host.survey.services) for host in servers))),
-                networks=[subnet.network for subnet in list_common_networks(servers)],
-                is_resumed=not options.overwrite and any("ha.cf" in host.files for host in hosts),
-                overlap=plan.overlap,
-            )
+            is_resumed = not options.overwrite and any("ha.cf" in host.files for host in hosts)
+            return replace(_summarize(plan, plan.nodes, ["address", "services"]), is_resumed=is_resumed)
 
         return await self._call(lambda: self._check_access([*options.servers, *options.witnesses], build))
 

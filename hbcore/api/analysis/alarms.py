@@ -130,6 +130,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("state-file",         "node",    "records"),
     Cause("disagreement",       "cluster", "later",         view="links"),
     Cause("node-stopped",       "subject", "redundancy",    "start-node"),
+    Cause("standby-stopped",    "subject", "redundancy",    "await-standby"),
     Cause("node-joining",       "subject", "redundancy",    "wait"),
     Cause("node-unknown",       "subject", "unverified",    "wait"),
     Cause("standby",            "subject", "redundancy",    "online", verb="online"),

@@ -1,4 +1,4 @@
-"""Select the events that concern a node, group or resource, for the API server and its clients."""
+"""Select events, for the API server and its clients: those about an object, and those that are worth reading."""
 
 from __future__ import annotations
 
@@ -50,3 +50,29 @@ def filter_events(events: Iterable[ClusterEvent], status: ClusterStatus, params:
     if params.node:
         selected = select_related_events(selected, status, "node", params.node)
     return list(selected)
+
+
+class BookkeepingFilter:
+    """Recognizes the events that only repeat what others say. It must see all events, in chronological order.
+
+    They stay in the log, because the analysis of outages needs them. Each is left out only if the event that it repeats
+    has been seen, so a node that returns after a fault, or restarts within the deadtime, is always listed.
+    """
+
+    def __init__(self) -> None:
+        self._latest: dict[tuple[str, str], str] = {}  # what a node has last logged about a peer, since it started
+        self._started: set[str] = set()
+
+    def accepts(self, event: ClusterEvent) -> bool:
+        """Note an event, and return whether to list it."""
+        if event.code == "daemon-started":
+            self._started.add(event.node)
+            self._latest = {key: code for key, code in self._latest.items() if key[0] != event.node}
+        if not event.code.startswith("peer-"):
+            return event.code != "rules-changed"  # the command that set the overrides has an event of its own
+        previous = self._latest.get((event.node, event.subject))
+        self._latest[event.node, event.subject] = event.code
+        if event.code == "peer-restarted":  # after an absence, "joined" follows
+            return previous not in ("peer-left-cleanly", "peer-lost")
+        # A node that has just started logs that each of the others joined, although it is the one that did.
+        return not (event.code == "peer-two-way" and previous is None and event.node in self._started)

@@ -144,7 +144,8 @@ class Adviser:
         if story.diagnosed is not None:
             node, reason = story.diagnosed.node, get_diagnosis(story.diagnosed)
             return self._advise("on-node", command=action.command, view="links", node=node, reason=reason)
-        if story.kind == "node-stopped" and (mismatch := self._find_key_mismatch(lead.problem.subject)):
+        has_left = story.kind in ("node-stopped", "standby-stopped")
+        if has_left and (mismatch := self._find_key_mismatch(lead.problem.subject)):
             action = self._advise("on-node", view="links", node=self._status.node, reason=mismatch)
         if self._status.is_pacemaker and lead.problem.subject in self._cluster.nodes:
             action = self._advise_on_pacemaker_node(lead) or action

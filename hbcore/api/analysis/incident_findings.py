@@ -22,6 +22,7 @@ from hbcore.api.analysis.health import (
 )
 from hbcore.api.analysis.node_losses import OFF_STATES, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages
+from hbcore.api.analysis.summary import is_stopped_standby
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
@@ -155,6 +156,8 @@ class ClusterIndex:
             is_silent_since_stall = node.state == "unknown" and node.contact == "one-way"
             cause = "node-unknown" if is_silent_since_stall else "node-joining"
             kind = AlarmKind(cause, "warning", "", None, "node")
+        elif problem.code == "health-node" and is_stopped_standby(self.status, self.nodes[problem.subject]):
+            kind = replace(kind, cause="standby-stopped")
         is_about_group = CAUSES[kind.cause].scope == "group" or kind.flag == "group" or kind.follows == "redundancy"
         return Finding(problem, kind, group if is_about_group else "", alarm)
 

@@ -23,7 +23,9 @@ EARLIER_PREFIX = "earlier "  # of the key of a repaired loss, once a later one h
 
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
-_LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
+_LOST_STANDBY_CAUSES = (
+    "node-stopped", "standby-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier"
+)  # fmt: skip
 
 
 class Draft(Struct):

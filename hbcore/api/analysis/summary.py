@@ -45,9 +45,29 @@ def format_instances(group: GroupStatus) -> str:
     return f"{count}, {format_message('pcmk-no-primary')}" if group.promoted_max else count
 
 
-def get_node_state(node: NodeStatus) -> str:
+def is_in_standby(status: ClusterStatus, node: NodeStatus) -> bool:
+    """True if a node is in standby, or will be when it returns."""
+    overrides = ((item.kind, item.subject) for item in status.state_overrides)
+    return node.state == "standby" or ("standby", node.name) in overrides
+
+
+def is_stopped_standby(status: ClusterStatus, node: NodeStatus) -> bool:
+    """True if a node has left cleanly while in standby, as it does for a planned reboot."""
+    return node.state == "offline" and node.contact == "left" and is_in_standby(status, node)
+
+
+def get_node_state(status: ClusterStatus, node: NodeStatus) -> str:
     """Return a node's state for display. A node that fell silent is not known to be off, so it is "unreachable"."""
+    if is_stopped_standby(status, node):
+        return "standby"  # `describe_idle_node` tells the rest
     return "unreachable" if node.state == "offline" and node.contact == "lost" else node.state
+
+
+def describe_idle_node(status: ClusterStatus, node: NodeStatus) -> str:
+    """Return in a few words why a node cannot run groups, if its state does not say so; otherwise ""."""
+    if is_stopped_standby(status, node):
+        return format_message("show-standby-stopped")
+    return format_message("show-witness") if node.witness else ""
 
 
 def get_address(resource: ResourceStatus) -> str:
@@ -100,3 +120,8 @@ def get_fencing_state(status: ClusterStatus, node: NodeStatus) -> str:
     if any(device.error for device in devices):
         return "failed"
     return "ok" if all(device.checked_at for device in devices) else "unknown"
+
+
+def is_unfenced_pair(status: ClusterStatus) -> bool:
+    """True in two-node mode, unless both nodes have a fence device."""
+    return status.quorum.mode == "two-node" and not all(list_fence_devices(status, node) for node in status.nodes)

@@ -5,7 +5,7 @@
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
-from hbcore.api.analysis.event_filter import SEVERITIES, select_related_events
+from hbcore.api.analysis.event_filter import SEVERITIES, BookkeepingFilter, select_related_events
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incident_advice import NextAction
 from hbcore.api.analysis.incidents import Incident, build_status_document, list_incidents
@@ -35,6 +35,7 @@ from hbcore.api.analysis.standbys import can_test_failover, describe_last_served
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.analysis.summary import (
     count_links,
+    describe_idle_node,
     format_applying,
     format_instances,
     format_quorum,
@@ -42,6 +43,8 @@ from hbcore.api.analysis.summary import (
     get_check_state,
     get_fencing_state,
     get_node_state,
+    is_in_standby,
+    is_unfenced_pair,
     list_addresses,
     list_links,
 )
@@ -100,6 +103,7 @@ __all__ = [
     "VERB_COMMANDS",
     "ApiClient",
     "Availability",
+    "BookkeepingFilter",
     "ClientSession",
     "ClusterPartition",
     "Connected",
@@ -142,6 +146,7 @@ __all__ = [
     "count_links",
     "decode_text",
     "describe_acceptance",
+    "describe_idle_node",
     "describe_last_served",
     "describe_log_file",
     "describe_restriction",
@@ -182,8 +187,10 @@ __all__ = [
     "is_check_url",
     "is_database_agent",
     "is_free_text",
+    "is_in_standby",
     "is_secret_name",
     "is_supported",
+    "is_unfenced_pair",
     "list_addresses",
     "list_incidents",
     "list_links",

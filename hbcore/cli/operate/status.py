@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, get_args
 
 import click
@@ -146,11 +146,18 @@ def events(
         return EXIT_OK
     found, notices = invocation.query_api(lambda client: _fetch_events(client, params))
     width = max((len(event.node) for event in found), default=0)
-    for event in found:
+    for event in filter(_choose_event_filter(invocation), found):
         _print_entry(invocation, event, render.format_event(event, width))
     for text in notices:
         print_notice(f"{invocation.tool}: {text}")
     return EXIT_OK
+
+
+def _choose_event_filter(invocation: Invocation) -> Callable[[ClusterEvent], bool]:
+    """Return a function that says whether to print the next event. A program gets them all."""
+    from hbcore.api.analysis.event_filter import BookkeepingFilter
+
+    return (lambda event: True) if invocation.json else BookkeepingFilter().accepts
 
 
 def _resolve_names(params: EventsParams, group: str | None, node: str | None, current: ClusterStatus) -> EventsParams:
@@ -228,6 +235,7 @@ async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
     )
     is_filtered = params != EventsParams(since=params.since, limit=params.limit)
     previous: ClusterStatus | None = None
+    accepts = _choose_event_filter(invocation)
     async for item in session.stream_updates():
         match item:
             case Connected(hello):
@@ -239,7 +247,7 @@ async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
                     raise ControlError(code, text)
                 retry = format_message("watch-retry", seconds=f"{retry_s:.1f}")
                 _print_connection_event(invocation, "lost", f"{text} {retry}")
-            case EventUpdate(event) if event.at >= (params.since or 0.0):
+            case EventUpdate(event) if accepts(event) and event.at >= (params.since or 0.0):
                 # Events that precede the first status are from the backlog, which the server has filtered.
                 if previous is not None and not filter_events([event], previous, params):
                     continue

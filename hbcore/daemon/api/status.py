@@ -218,14 +218,14 @@ def _explain_node(
     state: EngineState, name: str, node_state: NodeState, contact: PeerState, inputs: StatusInputs, now_ns: int
 ) -> Iterator[Message]:
     override = state.overrides.get_entry(StandbyOverride, name)
-    if node_state == "standby" and override is not None:
+    if node_state in ("standby", "offline") and override is not None:
         code = "standby-because" if override.reason else "standby-by"
         yield make_message(code, by=override.author or "-", reason=override.reason)
     peer = state.peers.get(name)
     if peer is None:
         return
-    if peer.left and not any(_find_rejection(peer, link, inputs) for link in peer.links):
-        yield make_message("node-stopped", node=name)
+    if peer.left and override is None and not any(_find_rejection(peer, link, inputs) for link in peer.links):
+        yield make_message("node-stopped", node=name)  # a standby is probably rebooting, and needs no such advice
     if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
 

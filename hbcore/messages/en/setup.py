@@ -25,7 +25,7 @@ MESSAGES: dict[str, str] = {
     "suits virtual machines that are sometimes paused.",
     "setup-virtual-machines": "Virtual machines: {nodes}. With the standard timing profile, a pause of more than 0.5 s "
     "can move a virtual IP and reset its connections. If snapshots, backups or live migration cause such pauses, "
-    "choose `--profile vm`, which takes 3 s to detect a failure.",
+    "choose the profile vm (`--profile vm`), which takes 3 s to detect a failure.",
     "help-setup-test-failover": "Finally, run `hbctl group test` on the group.",
     "help-setup-overwrite": "Replace the configuration of another cluster, keeping backups. Its hbcored must be "
     "stopped.",

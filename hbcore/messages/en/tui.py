@@ -56,7 +56,6 @@ MESSAGES: dict[str, str] = {
     "tui-plan-failed": "Request failed: {reason}",
     "tui-plan-type": "Type {name} to confirm.",
     "tui-plan-reason": "reason (optional), saved in the event log",
-    "tui-plan-countdown": "y is enabled in {seconds} s ...",
     "tui-plan-stale": "The status is {age} old; this action requires data at most 5 s old.",
     "tui-plan-done": "Done after {elapsed}.",
     "tui-plan-not-ok": "Finished after {elapsed}, but not as planned.",
@@ -89,7 +88,6 @@ MESSAGES: dict[str, str] = {
     "tui-step-resource-starting": "starting {resource} on {node}",
     "tui-step-resource-started": "{resource} started on {node}",
     "tui-step-running": "running on {node}",
-    "tui-in-contact": "{node} is in contact with {peer}",
     "tui-reported-by": "{text} (reported by {nodes})",
     # Unknown SSH hosts
     "tui-host-standby": "hbtui also connects to {node}, so that it can continue if the current node fails.",

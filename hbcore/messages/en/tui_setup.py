@@ -36,19 +36,14 @@ MESSAGES: dict[str, str] = {
     "tui-setup-resume": "{error}. Go back to try again; completed steps are not repeated.",
     "tui-create-nodes": "Which hosts form the cluster? Each needs hbtui, and must accept your SSH key. Nothing is "
     "changed before the last step.",
-    "tui-create-service": "What should stay available? Leave this empty to add groups later, with all options.",
-    "tui-create-resume": "These hosts already have a configuration for this cluster. Leave this empty to complete its"
-    " setup.",
+    "tui-create-virtual": "A node is a virtual machine. Choose vm if snapshots, backups or live migration pause it.",
     "tui-create-protection": "Fencing and alerts are optional. You can also add them later, in the Fencing and Config"
     " tabs.",
-    "tui-create-subnet": "Choose an address in {networks}, or enter ADDRESS/MASK/DEVICE.",
     "tui-create-device": "Device of {node}",
     "tui-create-parameters": "Enter the agent's parameters as NAME=VALUE, separated by spaces.",
     "tui-create-alert-url": "Enter a URL, such as https://example.org/hook.",
-    "tui-create-verify": "wait until the nodes have joined and the groups run",
-    "tui-create-verify-test": "wait until the group runs, then test a failover",
+    "tui-create-verify": "wait until the nodes have joined",
     "tui-create-add-fence": "add and test {agent} for {node}",
-    "tui-create-add-check": "Add a health check of {service}: {target}",
     "tui-create-add-alert": "add the alert recipient",
     "tui-create-not-added": "Could not {step}: {error}. Try again from the dashboard.",
     "tui-create-ready": "The cluster is running on {nodes}.",

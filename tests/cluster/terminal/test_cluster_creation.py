@@ -80,12 +80,6 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.click("Check again")
         tmux.shows("No check has failed", seconds=STEP_TIMEOUT_S)
         tmux.click("Enter Next")
-        enter(tmux, "Virtual IP", VIP)
-        enter(tmux, "Services", "apache2")
-        tmux.shows("URL or path")
-        enter(tmux, "URL or path", "/index.html")
-        tmux.click("move it to every node")
-        tmux.click("^N Next")
         enter(tmux, "Fence agent", "fence_xvm")
         for node in ("node1", "node2"):
             enter(tmux, f"Device of {node}", f"ip={node}-bmc")
@@ -96,14 +90,22 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.click("^N Next")
         tmux.shows("until you confirm", seconds=STEP_TIMEOUT_S)
         assert "hunter2" not in tmux.screen() and not any(server.path("/etc/ha.d").exists() for server in servers)
-        apply_review(tmux, "Open dashboard")
-        tmux.shows("The cluster is running", "apache2 on node2", seconds=STEP_TIMEOUT_S)
-        assert admin.network.fetch_page() == "node1"
+        apply_review(tmux, "Add group")
+        tmux.shows("The cluster is running", seconds=STEP_TIMEOUT_S)
         assert node2.run("cat /etc/ha.d/secrets/*").count("hunter2") >= 1
-        assert "http: /" in node2.run("cat /etc/ha.d/hbcore.yaml")
         assert "127.0.0.1" in node2.run("hbctl alert list")
-        tmux.click("Open dashboard")
-        tmux.shows("2/2", "apache2")
+        tmux.click("Add group")
+        tmux.shows("Basics", seconds=STEP_TIMEOUT_S)
+        tmux.click("^N Next")
+        enter(tmux, "Address *", VIP)
+        tmux.click("^N Next")
+        tmux.shows("apache2")
+        tmux.press("C-r")
+        tmux.shows("y Apply", seconds=STEP_TIMEOUT_S)
+        tmux.press_until("y", lambda screen: "y Apply" not in screen)
+        tmux.shows("2/2", "started", seconds=STEP_TIMEOUT_S)
+        assert until(admin.network.fetch_page, 60) == "node1"
+        tmux.until(lambda screen: "Esc C" not in screen, STEP_TIMEOUT_S)
 
         tmux.press_until("n", lambda screen: "New node" in screen)
         enter(tmux, "New node", "node3")
@@ -169,15 +171,12 @@ def test_setup_that_is_left_midway_resumes(admin: Workstation) -> None:
             tmux.click("^N Next")
             tmux.shows("No check has failed", seconds=STEP_TIMEOUT_S)
             tmux.click("Enter Next")
-            if is_first:
-                enter(tmux, "Virtual IP", VIP)
-            tmux.click("^N Next")
             tmux.shows("Fence agent")
             tmux.click("^N Next")
-            apply_review(tmux, "Open dashboard")
+            apply_review(tmux, "Add group" if is_first else "Open dashboard")
             if is_first:
                 until(node1.path("/etc/ha.d/ha.cf").exists, 60)
                 tmux.press_until(("Escape", "Escape"), lambda screen: "Create a cluster" in screen)
                 key = node1.run("cat /etc/ha.d/authkeys")
         tmux.shows("The cluster is running", seconds=STEP_TIMEOUT_S)
-    assert admin.network.fetch_page() == "node1" and node2.run("cat /etc/ha.d/authkeys") == key
+    assert node2.status()["quorum"]["votes"] == 2 and node2.run("cat /etc/ha.d/authkeys") == key

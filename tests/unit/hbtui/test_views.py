@@ -409,4 +409,4 @@ def test_hbctl_and_the_tui_name_a_silent_nodes_state_alike() -> None:
     status = lose_first_node(shop_status())
     silent = replace(status.nodes[0], state="offline", contact="lost")
     row = format_nodes(status, [silent], Colorizer(io.StringIO()))[1]
-    assert get_node_style(silent).label == row.split()[1] != silent.state
+    assert get_node_style(status, silent).label == row.split()[1] != silent.state

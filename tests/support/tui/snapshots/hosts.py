@@ -52,7 +52,7 @@ def _build_plan(*nodes: str) -> CheckedPlan:
     plan = ProvisionPlan(nodes=list(nodes), findings=[], steps=steps, files=files, verify=lambda *_: outcome)
     text = format_message("setup-will-fix", text=format_message("adopt-disable", unit="nginx"))
     checklist = Checklist(list(nodes), list(SUBJECTS), [CheckIssue("services", nodes[-1], "planned", "", text)])
-    return CheckedPlan(checklist, plan, services=["systemd:nginx"], networks=["192.168.100.0/24"], holders=nodes[:1])
+    return CheckedPlan(checklist, plan, holders=nodes[:1])
 
 
 class FakeProvisionSession(ProvisionSession):

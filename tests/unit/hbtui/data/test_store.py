@@ -121,16 +121,29 @@ def test_equal_reports_are_merged_unless_each_node_acted() -> None:
     assert others == [*starts, report(60.0, "node3")]
 
 
-def test_receipt_of_overrides_is_listed_only_without_its_command() -> None:
-    command = ClusterEvent(id=1, at=1.0, node="node1", code="asked-standby", text="")
-    near, far = (ClusterEvent(id=2, at=at, node="node2", code="rules-changed", text="") for at in (1.1, 60.0))
-    assert merge_events([command, near, far]) == [command, far]
+def log_events(*entries: str) -> list[ClusterEvent]:
+    """Return an event for each "NODE CODE [SUBJECT]", a second apart."""
+    words = [[*entry.split(), ""] for entry in entries]
+    return [
+        ClusterEvent(id=at, at=at, node=node, code=code, text=f"{code} {subject}", subject=subject)
+        for at, (node, code, subject, *_) in enumerate(words)
+    ]
 
 
-def test_contact_that_one_node_reports_names_both_nodes() -> None:
-    joined = ClusterEvent(id=1, at=1.0, node="node1", code="peer-two-way", text="node2 joined", subject="node2")
-    (merged,) = merge_events([joined])
-    assert "node1" in merged.text and "node2" in merged.text
+def test_reboot_is_listed_without_its_bookkeeping() -> None:
+    events = log_events(
+        "a asked-standby b", "b rules-changed", "a peer-left-cleanly b", "b daemon-started", "a peer-restarted b",
+        "b peer-two-way a", "a peer-two-way b",
+    )  # fmt: skip
+    assert [event.id for event in merge_events(events)] == [0, 2, 3, 6]
+
+
+def test_return_after_a_fault_and_an_unnoticed_restart_are_listed() -> None:
+    events = log_events(
+        "b daemon-started", "b peer-not-seen a", "b peer-two-way a", "b peer-restarted a", "b peer-lost a",
+        "b peer-two-way a", "c peer-two-way d",
+    )  # fmt: skip
+    assert merge_events(events) == events
 
 
 def test_ssh_routes_use_only_valid_names_and_addresses() -> None:
