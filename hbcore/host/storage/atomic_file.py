@@ -195,12 +195,13 @@ def read_or_quarantine(
                 raise
             moved_to = path
         return None, QuarantinedFile(str(path), str(moved_to), damage.details.get("reason", "newer format"), unix_s)
-    if payload is None and (copies := _list_quarantined(path)):
+    if payload is None and (copies := list_quarantined(path)):
         return None, QuarantinedFile(str(path), str(copies[-1]), "found at an earlier start", unix_s)
     return payload, None
 
 
-def _list_quarantined(path: Path) -> list[Path]:
+def list_quarantined(path: Path) -> list[Path]:
+    """Return the copies that `quarantine` has made of a file, oldest first."""
     return sorted(path.parent.glob(f"{path.name}{DAMAGED_SUFFIX}*"))
 
 
@@ -211,7 +212,7 @@ def quarantine(path: Path, unix_s: int) -> Path:
         target = path.with_name(path.name + DAMAGED_SUFFIX + time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(unix_s)))
         unix_s += 1
     os.rename(path, target)
-    others = [other for other in _list_quarantined(path) if other != target]
+    others = [other for other in list_quarantined(path) if other != target]
     for old in others[: 1 - MAX_DAMAGED_FILES]:
         with contextlib.suppress(OSError):
             old.unlink()

@@ -78,9 +78,9 @@ def clear_overrides(directory: Path) -> None:
 
 
 def peek(directory: Path) -> StoredState:
-    """Return the engine's stored state without changing the file. It `is_lost` if the file cannot be read."""
+    """Return the engine's stored state without changing the file. It `is_lost` if `load` would say so, or fail."""
     try:
-        return read(directory) or StoredState()
+        return read(directory) or StoredState(is_lost=bool(atomic_file.list_quarantined(directory / STATE_FILE)))
     except atomic_file.StateFileError:
         return StoredState(is_lost=True)
 

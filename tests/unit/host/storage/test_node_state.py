@@ -88,6 +88,7 @@ def test_damaged_file_is_quarantined_and_state_is_lost(tmp_path: Path, name: str
         assert lost in message
     again, reported = node_state.load(tmp_path, NOW)  # the first start has failed before it wrote a state
     assert again.is_lost and reported is not None and reported.moved_to == quarantined.moved_to
+    assert node_state.peek(tmp_path).is_lost
     node_state.save(tmp_path, STORED)
     assert node_state.load(tmp_path, NOW) == (STORED, None)
 
