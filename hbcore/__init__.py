@@ -14,7 +14,7 @@ import os
 import sys
 from contextlib import suppress
 
-__version__ = "1.0.0"
+__version__ = "1.1.0rc1"
 
 if sys.platform == "linux" and not (hasattr(os, "pidfd_open") and hasattr(os, "memfd_create")):
     from hbcore.portable_python import add_missing_calls

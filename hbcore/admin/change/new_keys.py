@@ -12,7 +12,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from hbcore import __version__
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.status import ClusterStatus
@@ -37,6 +36,7 @@ _YAML_PATHS = (
     "groups/*/resources/*/kill_after",
 )
 _LDIRECTORD_KEY = re.compile(r"^\s*(httpstatus|verifycert)\s*=", re.MULTILINE)
+_FIRST_RELEASE_WITH_KEYS = (1, 1)
 
 
 def list_new_keys(files: FileContents) -> set[str]:
@@ -60,9 +60,14 @@ def _find(data: object, path: Sequence[str]) -> Iterator[bool]:
             yield from _find(data[key], path[1:])
 
 
+def _knows_new_keys(release: str) -> bool:
+    numbers = re.match(r"(\d+)\.(\d+)", release)
+    return numbers is not None and (int(numbers[1]), int(numbers[2])) >= _FIRST_RELEASE_WITH_KEYS
+
+
 def require_upgraded(status: ClusterStatus, before: FileContents, after: FileContents) -> None:
-    """Raise ControlError if the change introduces a new key, and a node was last heard with another release."""
-    other = next((node for node in status.nodes if node.version not in ("", __version__)), None)
+    """Raise ControlError if the change introduces a new key, and a node was last heard with an older release."""
+    other = next((node for node in status.nodes if node.version and not _knows_new_keys(node.version)), None)
     if other is not None and (keys := list_new_keys(after) - list_new_keys(before)):
         raise ControlError("change-needs-upgrade", key=min(keys), node=other.name, release=other.version)
 
@@ -70,4 +75,5 @@ def require_upgraded(status: ClusterStatus, before: FileContents, after: FileCon
 def are_understood(status: ClusterStatus | None, files: FileContents) -> bool:
     """True if all nodes are known to understand the new keys. `status` is None if hbcored is not running."""
     releases = {node.version for node in status.nodes} if status is not None else {""}
-    return releases == {__version__} or (releases <= {"", __version__} and bool(list_new_keys(files)))
+    are_upgraded = all(_knows_new_keys(release) for release in releases if release)
+    return are_upgraded and ("" not in releases or bool(list_new_keys(files)))

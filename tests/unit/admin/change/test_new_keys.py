@@ -45,19 +45,19 @@ def test_new_keys_of_a_load_balancer_are_recognized() -> None:
     assert new_keys.list_new_keys({"ldirectord.cf": text}) == {"httpstatus"}
 
 
-def test_new_key_is_refused_only_while_a_node_is_known_to_run_another_release() -> None:
+def test_new_key_is_refused_only_while_a_node_is_known_to_run_an_older_release() -> None:
     before, after = build_files(""), build_files("groups: {db: {id: db}}")
-    for release in (__version__, ""):
+    for release in (__version__, "", "1.1.0rc1+4321", "1.10.2", "2.0.0"):
         new_keys.require_upgraded(build_status(release), before, after)
-    new_keys.require_upgraded(build_status("0.9.0"), after, after)
+    new_keys.require_upgraded(build_status("1.0.0"), after, after)
     with pytest.raises(ControlError) as raised:
-        new_keys.require_upgraded(build_status("0.9.0"), before, after)
+        new_keys.require_upgraded(build_status("1.0.0"), before, after)
     assert raised.value.code == "change-needs-upgrade"
 
 
 @pytest.mark.parametrize(
     ("release", "yaml", "expected"),
-    [(__version__, "", True), ("", "", False), ("", "vm_pauses: never", True), ("0.9.0", "vm_pauses: never", False)],
+    [(__version__, "", True), ("", "", False), ("", "vm_pauses: never", True), ("1.0.0", "vm_pauses: never", False)],
 )
 def test_optional_key_is_left_out_unless_every_node_is_known_to_understand_it(
     release: str, yaml: str, expected: bool
