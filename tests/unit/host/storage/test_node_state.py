@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import random
+import re
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -178,7 +179,7 @@ def corrupt_state(seed: int) -> bytes:
     data = bytearray(VALID)
     for _ in range(rng.randint(1, 3)):
         at, end = sorted(rng.randrange(len(data) + 1) for _ in range(2))
-        match rng.randrange(8):
+        match rng.randrange(9):
             case 0:  # bit flips, biased toward the format field at the start
                 for _ in range(rng.choice((1, 1, 2, 8))):
                     if data:
@@ -197,6 +198,8 @@ def corrupt_state(seed: int) -> bytes:
                 data[at:at] = rng.choice([b"{", b"}", b'"', b"[", b",", b":", b"-", b"1", b"null", b"\\u0000"])
             case 7:  # a trailing newline from an editor
                 data += b"\n"
+            case 8:  # another digit in the format number, which few bit flips produce
+                data = bytearray(re.sub(rb"\d", b"%d" % rng.randrange(10), data, count=1))
     return bytes(data)
 
 
