@@ -52,6 +52,9 @@ from hbcore.model.keys import Keyring
 from hbcore.model.timing import needs_realtime
 from hbcore.suggestions import find_closest
 
+# These read the attributes that `openstack-info` stores in Pacemaker, and fail every start without them.
+NODE_ATTRIBUTE_AGENTS = ("openstack-cinder-volume", "openstack-floating-ip", "openstack-virtual-ip")
+
 
 class PreflightResult(Struct, frozen=True):
     """The result of `run_preflight`.
@@ -338,6 +341,8 @@ def _check_agents(
                 check_agent(agent, resource, group.location.line, findings)
                 check_status_action(agent, resource, group.location.line, findings)
                 promotable.check_promotion(agent, resource, group.location.line, findings)
+                if agent.kind is AgentClass.OCF and agent.path.name in NODE_ATTRIBUTE_AGENTS:
+                    findings.refuse(group.location.line, "agent-needs-attributes", resource=resource.name)
             elif resource.kind not in missing_kinds and (check_host or _is_in_config_dir(resource, agent)):
                 missing_kinds.add(resource.kind)
                 report_missing_agent(agent, group.location.line, config_dir, findings)

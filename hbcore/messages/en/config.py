@@ -429,6 +429,8 @@ HARESOURCES = {
     "ocf-param-missing": "{resource} requires parameter {name}: add {name}=VALUE",
     "agent-promotable": "{resource} ({agent}) serves only after it is promoted, which hbcored never does: use the "
     "Pacemaker backend (docs/guide/pacemaker.md)",
+    "agent-needs-attributes": "{resource} cannot start without Pacemaker's node attributes: use the Pacemaker backend, "
+    "or an allowed address pair instead of the agent (docs/guide/cloud.md)",
     "agent-promotable-param": "parameter {name} sets {resource} up for replication, but hbcored never promotes a "
     "replica: use the Pacemaker backend (docs/guide/pacemaker.md), or remove it to run a single instance",
     "agent-maybe-promotable": "{resource} ({agent}) can be promoted, which hbcored never does: verify that it serves "

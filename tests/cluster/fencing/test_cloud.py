@@ -35,7 +35,7 @@ __all__ = ["admin"]  # fixtures
 pytestmark = pytest.mark.slow
 
 GUIDE = (ROOT / "docs/guide/cloud.md").read_text()
-SCRIPT, COMMANDS, HARESOURCES, YAML, CONFIRM = re.findall(r"```\w+\n(.*?)```", GUIDE, re.DOTALL)
+SCRIPT, COMMANDS, HARESOURCES, YAML, *_, CONFIRM = re.findall(r"```\w+\n(.*?)```", GUIDE, re.DOTALL)
 NODES = ("node1", "node2")
 CLOUD = """#!/bin/sh
 case $1 in
