@@ -11,8 +11,7 @@ import pytest
 
 from tests.support.paths import ROOT
 
-SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
-DESIGN_DOCUMENTS = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
+DESIGN_DOCUMENTS = sorted((ROOT / "docs/design").glob("*.md"))
 
 
 @cache
@@ -36,15 +35,29 @@ def citations(pattern: str, paths: list[Path]) -> list[tuple[Path, str]]:
     return matches
 
 
-def test_documents_and_their_sections_exist() -> None:
+def test_cited_documents_exist() -> None:
     names = {path.name for path in (*project_files(), *ROOT.glob("tests/data/*.md"))}
     missing = []
     for path in project_files():
         lines = [line for line in path.read_text().splitlines() if ".md" in line]  # the pattern is slow
-        for name, section in re.findall(r"([\w.-]+\.md)\b(?: (\d+)\b)?", "\n".join(lines)):
-            if name not in names or (name == "safety.md" and section and section not in SECTIONS):
-                missing.append(f"{path.relative_to(ROOT)}: {name} {section}")
+        cited = re.findall(r"[\w.-]+\.md\b", "\n".join(lines))
+        missing += [f"{path.relative_to(ROOT)}: {name}" for name in cited if name not in names]
     assert missing == []
+
+
+@cache
+def _anchors(page: Path) -> set[str]:
+    """Return the anchors of a page's headings, as GitHub and `make docs` form them."""
+    prose = re.sub(r"(?s)```.*?```", "", page.read_text())
+    headings = re.findall(r"^#+ (.+)", prose, re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def test_cited_sections_exist() -> None:
+    """Covers citations by path, as in comments. `make docs` checks only the anchors of links."""
+    cited = citations(r"(?<![\w/])docs/[\w./-]+\.md#[\w-]+", [*project_files(), ROOT / "pyproject.toml"])
+    sections = [(path, *text.split("#")) for path, text in cited]
+    assert [(path, page, anchor) for path, page, anchor in sections if anchor not in _anchors(ROOT / page)] == []
 
 
 @cache
@@ -97,15 +110,14 @@ def test_relative_links_resolve() -> None:
 def test_index_links_to_every_page() -> None:
     index = ROOT / "docs/index.md"
     linked = {index.parent / link for _, link in citations(r"\]\(([^)#\s]+)", [index])}
-    pages = {path for path in ROOT.glob("docs/*/*.md") if path.parent.name != "decisions"}
+    pages = set(ROOT.glob("docs/*/*.md"))
     assert pages and pages - linked == set()
 
 
 def test_cited_paths_exist() -> None:
     """Covers paths from the root of the repository, in documents, comments, messages and tests."""
     paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", project_files())
-    decisions = {f"docs/decisions/{path.name[:4]}" for path in ROOT.glob("docs/decisions/*.md")}  # cited by number
-    known = decisions | {"hbtui/hbtui.conf"}  # in the user's configuration directory
+    known = {"hbtui/hbtui.conf"}  # in the user's configuration directory
     assert [(path, cited) for path, cited in paths if cited not in known and not (ROOT / cited).exists()] == []
 
 
