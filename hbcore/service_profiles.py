@@ -1,4 +1,4 @@
-"""What is known about the services of the recipes (docs/decisions/0070-service-profiles.md).
+"""What is known about the services of the recipes (docs/design/resources.md#profiles).
 
 `PROFILES` is the only place for that knowledge. The commands that add a unit write its profile's settings to
 hbcore.yaml, so a later release can change them without changing a running cluster. The exceptions are what keeps a

@@ -23,7 +23,7 @@ SECTION_PATTERNS = {  # relative to ROOT
     "Recipes": ["docs/recipes/*.md"],
     "Reference": ["docs/reference/**/*.md", "docs/glossary.md", "SECURITY.md", "CHANGELOG.md"],
     "Internals": ["docs/internals/**/*.md", "CONTRIBUTING.md"],
-    "Decisions": ["docs/decisions/*.md"],
+    "Design": ["docs/design/*.md"],
     "中文": ["README.zh.md", "docs/zh/**/*.md"],
 }
 RELATIVE_LINK = re.compile(r"(?P<image>!?)\[(?P<text>[^\[\]]*)\]\((?!\w+:)(?P<path>[^)#\s]+)(?P<anchor>#[^)\s]*)?\)")

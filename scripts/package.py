@@ -1,7 +1,7 @@
 """Build packages in dist/ from this tree and its pinned libraries: `python -m scripts.package`.
 
 This script defines the file layout; the metadata and maintainer scripts are in scripts/package. Builds are
-reproducible: the same commit gives the same bytes. See docs/decisions/0028-packages.md for the design.
+reproducible: the same commit gives the same bytes. See docs/design/processes.md#packages for the design.
 """
 
 from __future__ import annotations

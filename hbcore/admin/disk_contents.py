@@ -1,4 +1,4 @@
-"""List what a mount would hide, and what it would show instead (docs/decisions/0060).
+"""List what a mount would hide, and what it would show instead (docs/design/storage.md#order).
 
 Another node may have the disk mounted, so nothing here can write to it. Every access is made by a subprocess with a
 timeout, because a share may hang.

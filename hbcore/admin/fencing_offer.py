@@ -1,4 +1,4 @@
-"""Offer storage fencing for a new group, and set it up (docs/decisions/0023-fencing.md).
+"""Offer storage fencing for a new group, and set it up (docs/design/fencing.md#lockout).
 
 A plan assumes "no". A client that gets the question with it may ask its user, and plan again with the answer as
 `AddGroup.storage_fencing`.

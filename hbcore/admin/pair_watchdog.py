@@ -1,4 +1,4 @@
-"""Put a watchdog in the plan of a change that leaves a fenced pair without one (docs/decisions/0023-fencing.md).
+"""Put a watchdog in the plan of a change that leaves a fenced pair without one (docs/design/fencing.md#watchdog).
 
 A pair does not fence a silent peer whose host answers, so only a watchdog lets a hung owner fail over by itself.
 """

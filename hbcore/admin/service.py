@@ -2,7 +2,7 @@
 
 A reload is a hot restart: a new hbcored, with the code and configuration on disk, replaces the running one while the
 resources keep running. `systemctl restart` is a stop followed by a start: the unit's stop command requests the hot
-restart, and the start command then finds the new hbcored already running (docs/decisions/0010-hot-restart.md).
+restart, and the start command then finds the new hbcored already running (docs/design/processes.md#hot-restart).
 """
 
 from __future__ import annotations

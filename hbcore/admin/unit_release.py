@@ -1,4 +1,4 @@
-"""Return the cluster's units to systemd, on a host that hbcored no longer manages (docs/decisions/0059)."""
+"""Return the cluster's units to systemd, on a host that hbcored no longer manages (docs/design/resources.md#gates)."""
 
 from __future__ import annotations
 

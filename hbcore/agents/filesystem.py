@@ -1,4 +1,4 @@
-"""Run `mount_helper` in place of the stock Filesystem agent (docs/decisions/0060).
+"""Run `mount_helper` in place of the stock Filesystem agent (docs/design/storage.md#mounting).
 
 The stock agent still declares and validates the parameters, so a resource means the same after a migration to
 Pacemaker. This module is separate from the helper so that the daemon does not import that.

@@ -177,7 +177,8 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
 def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path.
 
-    A committed ldirectord.cf need not exist, because deleting it is only a proposal (docs/decisions/0047).
+    A committed ldirectord.cf need not exist, because deleting it is only a proposal
+    (docs/design/configuration.md#edited-files).
     """
     shared_name = f"{LDIRECTORD}.cf"
     name = resource.args[0] if resource.args else shared_name

@@ -1,4 +1,4 @@
-"""Start, stop and monitor a Filesystem resource, in place of the stock agent (docs/decisions/0060).
+"""Start, stop and monitor a Filesystem resource, in place of the stock agent (docs/design/storage.md#mounting).
 
 The process takes that agent's parameters from the OCF environment, and exits with OCF codes. Its arguments are the
 stock agent's path and the action. It is a process because any access to a mount can hang, and it imports little because

@@ -1,4 +1,7 @@
-"""Adapt the parameters of ocf:heartbeat:Route, so that it manages exactly its own route (docs/decisions/0051)."""
+"""Adapt the parameters of ocf:heartbeat:Route, so that it manages exactly its own route.
+
+See docs/design/addresses.md#routes.
+"""
 
 from __future__ import annotations
 

@@ -4,5 +4,5 @@
 `hbcore.api.analysis.incidents` to `notifications`, which decides when this node must report one. `outage_ledger`
 finds the outages that no such alert has reported. `compose` writes the message. The dispatcher queues it and starts
 `delivery` as a helper process, which sends it with apprise or `webhook`. Each successful notification is logged as an
-event, from which the other nodes learn not to repeat it. See docs/decisions/0053.
+event, from which the other nodes learn not to repeat it. See docs/design/administration.md#alerts.
 """

@@ -1,7 +1,7 @@
 """Health checks, shared by the load balancer (`hbcore.lvs`) and the checker (`hbcore.checker`).
 
 `health_monitor.HealthMonitor` runs each check periodically, and decides from consecutive results whether it passes.
-The design is in docs/decisions/0026.
+The design is in docs/design/resources.md#checks.
 
 `runner.CheckRunner` takes a `base.HealthCheck`, selects the implementation for its kind, and returns a
 `base.CheckResult`. It enforces the timeout and turns exceptions into results, so an implementation lets network errors

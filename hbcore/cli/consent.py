@@ -2,7 +2,8 @@
 
 The plan says whether it needs consent (`ActionPlan.needs_consent`, `DraftResult.hazard`), because the same command can
 be harmless in one state and dangerous in the next. Only --yes, or a name that is typed at a terminal, gives it. If
-nobody can be asked, the command is refused: a cron job or a pipe has not read the plan (docs/decisions/0066).
+nobody can be asked, the command is refused: a cron job or a pipe has not read the plan
+(docs/design/administration.md#consent).
 """
 
 from __future__ import annotations

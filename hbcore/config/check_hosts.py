@@ -3,7 +3,7 @@
 The host is always an address that the node has whenever the check runs, so the check never reaches another node.
 Everything that reads a `ClusterConfig` sees only complete targets.
 
-A group that mounts a network share also gets a check of its server (docs/decisions/0033).
+A group that mounts a network share also gets a check of its server (docs/design/placement.md#health).
 """
 
 from __future__ import annotations

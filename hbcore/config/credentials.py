@@ -1,4 +1,4 @@
-"""Refuse the settings that would expose a credential, or do without one (docs/decisions/0036).
+"""Refuse the settings that would expose a credential, or do without one (docs/design/administration.md#secrets).
 
 Every local user can read the arguments of every process (proc(5)), so a password must not become one. Each rule is a
 refusal, because a program that has always read its password there must keep getting it until it is adapted.

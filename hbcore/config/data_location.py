@@ -1,4 +1,7 @@
-"""Refuse a group whose data would not move with it, or could be stale after a move (docs/decisions/0070)."""
+"""Refuse a group whose data would not move with it, or could be stale after a move.
+
+See docs/design/resources.md#profiles.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Classify a group as exclusive (must never run on two nodes at once) or non-exclusive (may briefly do so).
 
-Only addresses, network shares and the services listed here are non-exclusive (safety.md 1). A network share is designed
-for concurrent mounts, so the services that write to it determine the result. Everything else is exclusive: wrongly
-treating a group as exclusive costs minutes of downtime, but the opposite mistake can lose data.
+Only addresses, network shares and the services listed here are non-exclusive (docs/design/index.md#guarantees). A
+network share is designed for concurrent mounts, so the services that write to it determine the result. Everything else
+is exclusive: wrongly treating a group as exclusive costs minutes of downtime, but the opposite mistake can lose data.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Enforce a new rule for changes, but not for what an earlier release has committed (docs/decisions/0047).
+"""Enforce a new rule for changes, but not for what an earlier release has committed.
 
 An upgrade must not keep a node from starting, and nodes of two releases must agree on what their files mean. A parser
 or check that knows a stricter rule therefore calls `ProblemReport.refuse`, and still reads the setting as before. The
 result is a warning until `enforce_refusals` makes it an error, so code that only reads a configuration needs no case
-for it.
+for it. See docs/design/configuration.md#stricter-rules.
 """
 
 from __future__ import annotations

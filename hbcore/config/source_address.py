@@ -1,4 +1,4 @@
-"""Check the parameters of the built-in IPsrcaddr (docs/decisions/0051)."""
+"""Check the parameters of the built-in IPsrcaddr (docs/design/addresses.md#routes)."""
 
 from __future__ import annotations
 

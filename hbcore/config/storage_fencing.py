@@ -1,4 +1,4 @@
-"""Decide for which groups storage fencing is a proof, and derive its default disks (docs/decisions/0023).
+"""Decide for which groups storage fencing is a proof, and derive its default disks (docs/design/fencing.md#lockout).
 
 A lockout leaves the node running. It shows that a group can do no more harm there only if the disks reject everything
 that the group writes. Whether a list that was written by hand names those disks is for each host to tell, because a

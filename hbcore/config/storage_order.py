@@ -1,4 +1,7 @@
-"""Check that storage starts before what uses it, and that no mount hides or unmounts another (docs/decisions/0060)."""
+"""Check that storage starts before what uses it, and that no mount hides or unmounts another.
+
+See docs/design/storage.md#order.
+"""
 
 from __future__ import annotations
 

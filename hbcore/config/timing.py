@@ -5,7 +5,7 @@ profile (keepalive 100 ms, deadtime 500 ms, initdead 12 s), and are listed as ap
 
 If no error is reported, the resulting `Timing` has deadtime > 2 * keepalive, initdead >= deadtime, and values that fit
 into a heartbeat packet. It also allows a safe lease: a group owner's lease can be renewed in time, and expires before a
-peer takes over (safety.md 1). The lease itself is computed in `hbcore.model.timing`.
+peer takes over (docs/design/heartbeats.md#timing). The lease itself is computed in `hbcore.model.timing`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Keep this node on the newest committed configuration (docs/decisions/0047).
+"""Keep this node on the newest committed configuration (docs/design/configuration.md#versions).
 
 The follower watches the version store and the peers' heartbeats, and needs no client. A helper process parses and
 writes versions (`hbcore.admin.change.version_sync`), and runs only when something has changed.

@@ -1,4 +1,4 @@
-"""Decide when the daemon may exit so that a new hbcored can replace it (docs/decisions/0010-hot-restart.md).
+"""Decide when the daemon may exit so that a new hbcored can replace it (docs/design/processes.md#hot-restart).
 
 The successor learns from the records what is running, and reconciles it with its own configuration. Pulse's side is
 `hbcore.pulse.hot_restart`.

@@ -370,7 +370,9 @@ class DaemonLoop:
         return True
 
     async def load_config(self, config: ClusterConfig) -> None:
-        """Switch the running processes to `config` (docs/decisions/0049). The engine then reconciles the groups.
+        """Switch the running processes to `config`. The engine then reconciles the groups.
+
+        See docs/design/configuration.md#loading.
 
         Raises:
             ValueError: The change needs a hot restart; see `ClusterConfig.needs_restart`.

@@ -1,9 +1,10 @@
-"""Decide whether the configuration of a DRBD resource rules out the loss of acknowledged writes (safety.md 13).
+"""Decide whether the configuration of a DRBD resource rules out the loss of acknowledged writes.
 
 Two sources are examined. The configuration files, through `drbdadm dump`, determine the fence-peer handler, because
 drbdadm reads them whenever the kernel calls it. All other options must hold both there and in the kernel, which keeps
 its old values until `drbdadm adjust`. Both tools print the syntax of drbd.conf(5) and omit options that have their
 default value. Their output contains `shared-secret`, so only selected values leave this module.
+See docs/design/storage.md#gap-h8.
 """
 
 from __future__ import annotations

@@ -28,5 +28,5 @@ In this package, a peer is "heard" while its heartbeats arrive, "two-way" if the
 An "incarnation" is one run of hbcored, from start to stop. The "guard" is the set of nftables rules that block a
 group's addresses once its lease expires, and a "gate" is its entry for an address: open while traffic may pass.
 
-docs/internals/safety.md, cited as "safety.md" with a section number, specifies the rules that the engine implements.
+The pages listed in docs/design/index.md specify the rules that the engine implements.
 """

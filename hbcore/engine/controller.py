@@ -341,7 +341,8 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
 def _may_stay_suspended(state: EngineState, group: Group, now_ns: int) -> bool:
     """True while the services of a suspended group keep running, because its ownership may still be confirmed.
 
-    Every group waits for a deadtime, and a guarded one for up to the grace period. See docs/decisions/0032.
+    Every group waits for a deadtime, and a guarded one for up to the grace period.
+    See docs/design/addresses.md#suspension.
     """
     lease = state.lease
     suspended_ns = now_ns - group.lifecycle.expired_ns
@@ -699,7 +700,10 @@ def _update_self_fencing(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _check_stop_duration(state: EngineState, group: Group, now_ns: int) -> None:
-    """Warn if the stop took longer than the peer would wait for it after losing contact (safety.md 12)."""
+    """Warn if the stop took longer than the peer would wait for it after losing contact.
+
+    See docs/design/two-nodes.md#proof.
+    """
     took_ns, allowance_ns = now_ns - group.lifecycle.since_ns, state.config.timing.stop_allowance_ns
     group.slow_stop_ns = took_ns if took_ns > allowance_ns and state.config.presumes_stop(group.definition) else 0
     if group.slow_stop_ns:
@@ -781,10 +785,10 @@ def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> N
 
 
 def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
-    """Remove the group's addresses at once because pulse could not renew the lease (safety.md 4, row O6).
+    """Remove the group's addresses at once because pulse could not renew the lease.
 
     A group that was found running is left alone if the kernel guard works. The guard (nftables rules) already blocks
-    its addresses, and unblocks them once ownership is confirmed.
+    its addresses, and unblocks them once ownership is confirmed. See docs/design/two-nodes.md#table, row O6.
 
     `at_ns` is the time of the expiry. `refused` means that the kernel rejected a renewal as too late.
     """

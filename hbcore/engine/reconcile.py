@@ -1,4 +1,4 @@
-"""Bring the groups on this node into line with the committed configuration (docs/decisions/0048).
+"""Bring the groups on this node into line with the committed configuration (docs/design/configuration.md#reconciling).
 
 `configure_groups` notes the new definitions, and applies whatever needs no operation. `advance` then takes each changed
 group through these steps:
@@ -82,8 +82,8 @@ def _link_sharing_groups(state: EngineState) -> None:
 def find_awaited_stop(state: EngineState, group: Group) -> Group | None:
     """Return another local group that must stop resources before this one probes its new ones, or None.
 
-    This orders a move that arrives in one load (docs/decisions/0048, rule 9). A changed parameter hides that two
-    resources are the same, so whatever leaves an exclusive group is awaited.
+    This orders a move that arrives in one load (docs/design/configuration.md#reconciling). A changed parameter hides
+    that two resources are the same, so whatever leaves an exclusive group is awaited.
     """
     if group.is_removed:
         return None

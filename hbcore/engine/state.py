@@ -437,7 +437,8 @@ class EngineState:
     def nodes_delaying_edit(self, group: Group, now_ns: int) -> list[str]:
         """Return the nodes that keep the owner of an exclusive group from starting the services that an edit adds.
 
-        They are the same as for any start (docs/decisions/0030). In a pair, the ownership accounts for a silent peer.
+        They are the same as for any start (docs/design/resources.md#starts and docs/design/quorum.md#exclusive-groups).
+        In a pair, the ownership accounts for a silent peer.
         """
         if not any(entry.deferral and entry.resource.is_service for entry in group.lifecycle.resources):
             return []
@@ -569,7 +570,8 @@ class EngineState:
         """The MAC addresses whose probe replies count as coming from another cluster node.
 
         The result is empty until the addresses of all other servers are known. It includes former addresses of this
-        node: if one of them replies, it belongs to the machine from which this one was cloned (docs/decisions/0014).
+        node: if one of them replies, it belongs to the machine from which this one was cloned
+        (docs/design/heartbeats.md#duplicate-names).
         """
         current = self.own_macs
         former = tuple(mac for mac in self.former_macs if mac not in current)
@@ -647,7 +649,10 @@ class EngineState:
         return self.is_wanted(group) and not self.is_omitted(group)
 
     def is_omitted(self, group: str) -> bool:
-        """True if the loaded version is an intermediate one that leaves the group out (docs/decisions/0062)."""
+        """True if the loaded version is an intermediate one that leaves the group out.
+
+        See docs/design/configuration.md#two-versions.
+        """
         omission = self.overrides.get(OmissionOverride, group)
         return omission is not None and applies_to(omission, self.config.version)
 
@@ -708,7 +713,10 @@ class EngineState:
 
     @property
     def is_outdated(self) -> bool:
-        """True if this node knows of a newer version, and so acquires no group (docs/decisions/0047, rule 4)."""
+        """True if this node knows of a newer version, and so acquires no group.
+
+        See docs/design/configuration.md#outdated-nodes.
+        """
         return self.config_sync.newest.number > max(self.config.version.number, self.config_sync.compatible_version)
 
     def is_idle_and_outdated(self, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -834,7 +842,7 @@ class EngineState:
         """True if the peer reports a release of the group, of any age, with a higher epoch than this node's.
 
         It does not count while the peer takes this node for shut down. The peer then has not accepted a heartbeat of
-        this incarnation, and may claim the group back without any further proof (docs/decisions/0003, point 21).
+        this incarnation, and may claim the group back without any further proof (docs/design/two-nodes.md#proof).
         """
         report = self.peer.group_report(group.wire_id)
         if report is None or self.peer.report.departures:

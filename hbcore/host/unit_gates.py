@@ -1,4 +1,4 @@
-"""Make systemd refuse to start a unit on the wrong node, or without its disk (docs/decisions/0059).
+"""Make systemd refuse to start a unit on the wrong node, or without its disk (docs/design/resources.md#gates).
 
 A unit's gate is a drop-in with assertions (systemd.unit(5), "Conditions and Asserts"). It is in /etc, so it holds from
 boot and without hbcored. A permit is an empty file in /run, so it outlives hbcored but not a reboot, and granting one

@@ -1,7 +1,8 @@
 """The load balancer process: checks the real servers and keeps the kernel's IPVS table up to date.
 
 It replaces ldirectord and reads the same configuration file. hbcored runs one process per file on each node, also on
-those that are not balancing, so that a node knows which servers are healthy when it takes over (docs/decisions/0026).
+those that are not balancing, so that a node knows which servers are healthy when it takes over
+(docs/design/resources.md#checks).
 
 `__main__` starts the main loop, `director.LoadBalancer`, which connects these steps:
 

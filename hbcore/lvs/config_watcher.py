@@ -4,7 +4,7 @@ An invalid file is reported and does not replace the current configuration. A ch
 stayed the same for two consecutive polls, because it may still be being written.
 
 In a cluster, the committed ldirectord.cf is used instead of the file, unless it sets `autoreload=yes`
-(docs/decisions/0047).
+(docs/design/configuration.md#edited-files).
 """
 
 from __future__ import annotations

@@ -16,6 +16,5 @@ which the daemon executes. Nodes exchange their state in `heartbeat` messages, s
     tcp_flows       Client TCP connections, replicated for use after a takeover
 
 Names that end in `_ns`, `_us`, `_ms` or `_s` give the unit. Timestamps are monotonic unless they are described as Unix
-time. A message code and its arguments are turned into text by `hbcore.messages`. "safety.md" refers to
-docs/internals/safety.md.
+time. A message code and its arguments are turned into text by `hbcore.messages`.
 """

@@ -28,7 +28,10 @@ DRBD_AGENT = "drbddisk"
 
 
 class GuardMode(StrEnum):
-    """Whether nftables rules (the "guard") block a group's addresses when its lease expires (safety.md 6)."""
+    """Whether nftables rules (the "guard") block a group's addresses when its lease expires.
+
+    See docs/design/addresses.md#guard.
+    """
 
     AUTO = "auto"  # use the guard if the kernel supports it, otherwise warn
     REQUIRED = "required"  # hbcored refuses to start without kernel support
@@ -76,7 +79,7 @@ class Timing(Struct, frozen=True):
     """The configured timers. The defaults are the "standard" profile.
 
     The first five fields correspond to the ha.cf directives. The next three come from the timing profile and are inputs
-    to `hbcore.model.timing.compute_lease_timing`. The rest are set in hbcore.yaml (safety.md 11 and 12).
+    to `hbcore.model.timing.compute_lease_timing`. The rest are set in hbcore.yaml (docs/design/fencing.md).
     """
 
     keepalive_ns: int = 100 * MS
@@ -405,7 +408,10 @@ class Resource(Struct, frozen=True):
         return self.is_source_address or (self.agent, self.kind) == ("ocf", "heartbeat:Route")
 
     def allows_long_start(self, is_exclusive: bool) -> bool:
-        """True for a service of an exclusive group, whose start may include a crash recovery (docs/decisions/0058)."""
+        """True for a service of an exclusive group, whose start may include a crash recovery.
+
+        See docs/design/resources.md#long-starts.
+        """
         is_infrastructure = self.is_storage or self.is_route or self.kind in DIRECTOR_AGENTS
         return is_exclusive and self.is_service and not is_infrastructure
 
@@ -496,7 +502,7 @@ class GroupDef(Struct, frozen=True):
     Attributes:
         prefer: The preferred nodes, best first.
         exclusive: True if the group must never run on two nodes at once; False if a short overlap is harmless
-            (safety.md 1).
+            (docs/design/index.md#guarantees).
         exclusive_reason: Message code that explains `exclusive`: "weight-known-light", "weight-unknown-agent",
             "weight-drbd", "weight-filesystem", "weight-storage" or "weight-tagged".
         exclusive_source: The resource or file that determined `exclusive`.
@@ -612,7 +618,8 @@ class GroupDef(Struct, frozen=True):
     def can_be_gated(self) -> bool:
         """True if the guard (the nftables rules that silence an address when its lease expires) could apply.
 
-        That requires a non-exclusive group with an address. The guard never blocks exclusive groups (safety.md 6).
+        That requires a non-exclusive group with an address. The guard never blocks exclusive groups
+        (docs/design/addresses.md#guard).
         """
         return not self.exclusive and bool(self.addresses)
 
@@ -623,7 +630,10 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def is_director(self) -> bool:
-        """True for an LVS director, whose packets must pass to real servers with the same address (safety.md 6)."""
+        """True for an LVS director, whose packets must pass to real servers with the same address.
+
+        See docs/design/addresses.md#guard.
+        """
         return any(resource.kind in DIRECTOR_AGENTS for resource in self.resources)
 
     def digest(self) -> int:
@@ -811,7 +821,10 @@ class Voters(Struct, frozen=True):
 
 
 class ConfigVersion(Struct, frozen=True):
-    """A committed version of the shared files (docs/decisions/0047). Both fields are 0 if it is not known."""
+    """A committed version of the shared files. Both fields are 0 if it is not known.
+
+    See docs/design/configuration.md#versions.
+    """
 
     number: int = 0  # higher than that of every ancestor
     digest: int = 0  # of the files' contents
@@ -841,7 +854,8 @@ class ClusterConfig(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
     version: ConfigVersion = ConfigVersion()  # not part of any digest
     trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
-    overrides: tuple[Override, ...] = ()  # committed with the version (docs/decisions/0061); not part of any digest
+    # Committed with the version (docs/design/configuration.md#ids); not part of any digest.
+    overrides: tuple[Override, ...] = ()
     is_never_paused: bool = False  # `vm_pauses: never`, which lets the watchdog of a virtual machine be proof
     pair_watchdog: str = ""  # path of a watchdog device that only a fenced pair uses; see `hbcore.model.watchdog`
 

@@ -1,4 +1,4 @@
-"""The rules by which nodes agree on one committed configuration (docs/decisions/0047).
+"""The rules by which nodes agree on one committed configuration (docs/design/configuration.md#versions).
 
 The functions are pure. `hbcore.daemon.config_follower` acts on them, and tests/sim/model/versions.py searches their
 interleavings.

@@ -253,7 +253,10 @@ class GuardStatus(Struct, frozen=True, tag="guard-status"):
 
 
 class GroupsAbandoned(Struct, frozen=True, tag="groups-abandoned"):
-    """The pulse process gave up these groups because the daemon was dead or hung for too long (safety.md 7)."""
+    """The pulse process gave up these groups because the daemon was dead or hung for too long.
+
+    See docs/design/processes.md#supervision.
+    """
 
     released: tuple[tuple[str, int], ...]  # (group, epoch of the release)
 

@@ -1,4 +1,4 @@
-"""Work out what a change of a group's definition stops and starts (docs/decisions/0048).
+"""Work out what a change of a group's definition stops and starts (docs/design/configuration.md#reconciling).
 
 The engine acts on these results, and previews show them.
 """
@@ -24,7 +24,7 @@ def get_kind(resource: Resource) -> str:
 
 
 def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:
-    """Return the groups that must run nowhere when the definitions change (docs/decisions/0062).
+    """Return the groups that must run nowhere when the definitions change (docs/design/configuration.md#two-versions).
 
     Votes and leases protect a group under one first resource and one value of `exclusive`. They do not protect a
     resource that moves to another group. The result has the sorted `GroupDef.name` of both old and new groups.

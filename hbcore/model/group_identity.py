@@ -1,8 +1,9 @@
-"""The IDs of groups, and the edits that would part a service from its stop or its home (docs/decisions/0061).
+"""The IDs of groups, and the edits that would part a service from its stop or its home.
 
 A stop, a pin and a home are stored under the group's ID. That is its `id` in hbcore.yaml, or else its first resource.
 Groups of two versions are the same if their IDs are; nothing is matched by similarity. Where an edit looks as if it
 had changed an ID by mistake, it is refused, because a wrong guess would start a database on the wrong node.
+See docs/design/configuration.md#ids.
 """
 
 from __future__ import annotations

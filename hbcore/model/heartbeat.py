@@ -1,4 +1,4 @@
-"""The contents and size limits of a heartbeat (safety.md 3).
+"""The contents and size limits of a heartbeat (docs/design/heartbeats.md#format).
 
 A heartbeat has two parts. Pulse writes the `HeartbeatHeader`, which establishes the sender, ordering and freshness.
 The engine writes the `NodeReport`, which lists the groups that the node owns and claims.
@@ -19,7 +19,7 @@ from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
 from hbcore.model.override import Override
 
 # The wire version. Builds with the same one can share a cluster, and reload into each other. It covers the datagrams,
-# the serial frames, the digests and the messages between processes (docs/decisions/0019).
+# the serial frames, the digests and the messages between processes (docs/design/heartbeats.md#versions).
 VERSION = 4
 MAX_NODES = 32
 MAX_LINKS = 2 * MAX_NODES  # unicast needs one link for each node and network
@@ -92,7 +92,7 @@ class GroupRunState(IntEnum):
 
 
 class Connectivity(IntEnum):
-    """The result of a node's connectivity check for one network (safety.md 1)."""
+    """The result of a node's connectivity check for one network (docs/design/two-nodes.md#connectivity)."""
 
     NONE = 0  # no ping target is configured
     OK = 1
@@ -234,7 +234,10 @@ class InterfaceInfo(Struct, frozen=True):
 
 
 class Proposal(Struct, frozen=True):
-    """The shared files on the sender's disk, if they were edited by hand (docs/decisions/0047)."""
+    """The shared files on the sender's disk, if they were edited by hand.
+
+    See docs/design/configuration.md#edited-files.
+    """
 
     digest: int = 0  # like ConfigVersion.digest; 0 if the files are those of the committed version
     is_ready: bool = False  # the sender has loaded them, and agrees to commit them without an operator

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (safety.md 4, protection gap H7)
+MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (docs/design/index.md#protection-gaps, H7)
 MIN_GENERATED_KEY_DIGITS = 16  # 64 bits, as the instructions for heartbeat commonly generate
 TUNNEL_KEY = "tunnel.key"  # a server's credential
 TUNNEL_PEM = "tunnel.pem"  # a witness's credential

@@ -1,7 +1,8 @@
-"""Leave groups out of one version, so that the next one can move their resources (docs/decisions/0062).
+"""Leave groups out of one version, so that the next one can move their resources.
 
 An intermediate version has the files of its parent, and an override for each group that it omits. The override names
 that version. No command can lift it, and it has no effect under any other version.
+See docs/design/configuration.md#two-versions.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ Each kind of override is a record type, and there is at most one override of a k
 a `Tombstone`. Heartbeats repeat the overrides until all nodes have the same set (`hbcore.engine.operator.overrides`).
 
 An incarnation identifies one run of hbcored. The tags, the order of the fields and `content` are part of the wire
-format (docs/decisions/0019).
+format (docs/design/heartbeats.md#versions).
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""What pulse tells a new daemon, after a hot restart or a crash of its predecessor (docs/decisions/0010).
+"""What pulse tells a new daemon, after a hot restart or a crash of its predecessor.
 
 Every timestamp is the original one, so no evidence appears newer than it is. Timestamps are 0 when not set.
+See docs/design/processes.md#hot-restart.
 """
 
 from __future__ import annotations

@@ -36,7 +36,8 @@ class ReplicaState(Struct, frozen=True):
             connection only after its `ping-int` or `timeout`.
         suspended: DRBD has suspended I/O.
         split_brain: DRBD has disconnected because both copies were modified independently.
-        protected: On this node, DRBD is configured so that no acknowledged write can be lost (safety.md 13).
+        protected: On this node, DRBD is configured so that no acknowledged write can be lost
+            (docs/design/storage.md#gap-h8).
     """
 
     disk: DiskState = DiskState.UNKNOWN

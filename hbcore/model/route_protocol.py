@@ -1,4 +1,7 @@
-"""The routing protocol numbers that distinguish the routes of resources from a host's own (docs/decisions/0051)."""
+"""The routing protocol numbers that distinguish the routes of resources from a host's own.
+
+See docs/design/addresses.md#routes.
+"""
 
 from __future__ import annotations
 

@@ -38,11 +38,12 @@ def send_interval_ns(size: int, baud: int, keepalive_ns: int) -> int:
 
 
 def can_sustain_lease(timing: Timing, groups: int, baud: int) -> bool:
-    """True if a serial line alone acknowledges heartbeats fast enough to renew a lease (safety.md 1 and 6).
+    """True if a serial line alone acknowledges heartbeats fast enough to renew a lease.
 
     The peer acknowledges a heartbeat by echoing it in its own. An echo is oldest just before the next one arrives. By
     then a heartbeat has been transmitted, has waited up to one send interval on the peer, has been echoed back, and
     another interval has passed. The total must fit in the lease. `groups` is the number of groups in a heartbeat.
+    See docs/design/heartbeats.md#format.
 
     Raises:
         ValueError: `timing` allows no safe lease.

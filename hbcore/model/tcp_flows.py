@@ -1,6 +1,6 @@
 """Lists of client TCP connections, which the owner of a virtual IP address sends to its peer.
 
-See docs/decisions/0013-connection-reset.md for how they are used after a takeover.
+See docs/design/addresses.md#connections for how they are used after a takeover.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Timing profiles and lease arithmetic (safety.md 1 and 6).
+"""Timing profiles and lease arithmetic (docs/design/heartbeats.md#timing).
 
 The formulas use D for the deadtime, L for the lease, W for the lifetime of a renewal token and h for the heartbeat
 interval. This module is the only place that relates them, and it guarantees
@@ -6,7 +6,7 @@ interval. This module is the only place that relates them, and it guarantees
     L + W + h + slack <= D
 
 The addresses of an owner that stops renewing its lease are therefore blocked before a peer may take over, even if their
-clocks drift (docs/decisions/0005-timing.md).
+clocks drift (docs/design/heartbeats.md#timing).
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from msgspec.structs import replace
 from hbcore.model.config import MS, SECOND, Timing
 
 MAX_DEADTIME_MS = 3_600_000  # upper limit for the deadtime that a peer advertises
-DAEMON_GRACE_NS = 5000 * MS  # how long pulse reports a dead or hung daemon as alive (safety.md 7)
+# How long pulse reports a dead or hung daemon as alive (docs/design/processes.md#supervision).
+DAEMON_GRACE_NS = 5000 * MS
 WATCHDOG_NS = 10 * SECOND  # a watchdog that other nodes rely on reboots the machine this long after it was last fed
 # The kernel feeds the watchdog once more when pulse dies, which may be just before the reset (watchdog_release() in
 # drivers/watchdog/watchdog_dev.c). Two more seconds cover the kernel's rounding and clock drift.
@@ -29,7 +30,7 @@ TakeoverTimers = tuple[int, int]  # the deadtime and grace period that a node ad
 NO_TIMERS: TakeoverTimers = (0, 0)
 
 STANDARD = Timing()
-PROFILES = {  # safety.md 1
+PROFILES = {  # docs/design/heartbeats.md#timing
     "standard": STANDARD,
     "fast": Timing(20 * MS, 50 * MS, 100 * MS, 12 * SECOND, 100 * MS, 15 * MS, 10 * MS, 50 * MS),
     "vm": Timing(250 * MS, 1500 * MS, 3 * SECOND, 12 * SECOND, 3 * SECOND),
@@ -56,12 +57,18 @@ class LeaseTiming(Struct, frozen=True):
 
     @property
     def claim_ns(self) -> int:
-        """How long a node normally announces its claim before it takes over: two heartbeats (safety.md 4)."""
+        """How long a node normally announces its claim before it takes over: two heartbeats.
+
+        See docs/design/two-nodes.md#claims.
+        """
         return 2 * self.keepalive_ns
 
     @property
     def settled_ns(self) -> int:
-        """How long a peer must be silent before the owner may assume that it is not taking over (safety.md 4, O7)."""
+        """How long a peer must be silent before the owner may assume that it is not taking over.
+
+        See docs/design/two-nodes.md#table, row O7.
+        """
         return self.deadtime_ns + self.claim_ns + 2 * self.keepalive_ns
 
     @property
@@ -168,7 +175,9 @@ class LeaseEvidence(Struct, frozen=True):
 def compute_lease_expiry(
     now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, has_ping_target: bool
 ) -> int:
-    """Return when the owner's lease expires in two-node mode, given the current evidence (safety.md 6, rule 2).
+    """Return when the owner's lease expires in two-node mode, given the current evidence.
+
+    See docs/design/addresses.md#guard.
 
     Args:
         now_ns: The current time.

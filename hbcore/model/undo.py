@@ -1,4 +1,4 @@
-"""What a command has changed, and the rule for when that may be restored (docs/decisions/0055-undo.md).
+"""What a command has changed, and the rule for when that may be restored (docs/design/administration.md#undo).
 
 Both backends describe overrides and placement as `Settings`. The difference between those before and after a command is
 its undo record. Records come back from clients, so the field types limit their contents.

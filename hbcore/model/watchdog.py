@@ -1,4 +1,4 @@
-"""Derive from the configuration which watchdog a node feeds, and how long it waits (safety.md 11, rules 7 and 8).
+"""Derive from the configuration which watchdog a node feeds, and how long it waits (docs/design/fencing.md#watchdog).
 
 A watchdog has one of two jobs:
 

@@ -1,4 +1,7 @@
-"""Find out whether an action or a change on a Pacemaker cluster needs the operator's consent (docs/decisions/0066)."""
+"""Find out whether an action or a change on a Pacemaker cluster needs the operator's consent.
+
+See docs/design/administration.md#consent.
+"""
 
 from __future__ import annotations
 

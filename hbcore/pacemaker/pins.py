@@ -1,7 +1,7 @@
 """Finish a move or promotion, so that its location constraint causes no later, unattended outage.
 
 `crm_resource --move` leaves a constraint with the score INFINITY, which overrides stickiness: after a failover, the
-group returns as soon as the node does. As with hbcored (docs/decisions/0035-hooks-restarts-and-moves.md), a pin should
+group returns as soon as the node does. As with hbcored (docs/design/placement.md#moves), a pin should
 act as a command only until the group has arrived, and then merely replace its preferred node.
 """
 

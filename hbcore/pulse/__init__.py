@@ -9,5 +9,6 @@
 - `flow_relay`, which passes lists of client connections between the daemon and the peer.
 - `counters`, which builds the link statistics for the daemon.
 
-A late heartbeat can cause a failover, so pulse never blocks and imports as little as possible (docs/decisions/0002).
+A late heartbeat can cause a failover, so pulse never blocks and imports as little as possible
+(docs/design/processes.md#supervision).
 """

@@ -24,7 +24,7 @@ from hbcore.model.config import MS, NEVER
 from hbcore.model.renewal import GateUpdate, RenewalResult
 from hbcore.model.timing import LeaseTiming
 
-CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
+CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (docs/design/addresses.md#repair)
 # A permanent IPv6 address could not be given a lifetime again. The kernel's route timers overflow after 497 days.
 MAINTENANCE_LIFETIME_S = 365 * 24 * 3600
 

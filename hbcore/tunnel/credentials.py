@@ -1,4 +1,4 @@
-"""The files with which a node proves that it is a server or a witness (docs/decisions/0050).
+"""The files with which a node proves that it is a server or a witness (docs/design/administration.md#tunnel).
 
 A server has tunnel.key, with one key per line. The first issues its certificate, and all are trusted. A witness has
 tunnel.pem: its private key and certificate, followed by the certificates of the trusted authorities.

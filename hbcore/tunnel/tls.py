@@ -1,4 +1,4 @@
-"""The tunnel's TLS contexts, and what a peer's certificate proves (docs/decisions/0050).
+"""The tunnel's TLS contexts, and what a peer's certificate proves (docs/design/administration.md#tunnel).
 
 Each `Authority` has contexts of its own, so nothing that is signed with authkeys can pass for a server's certificate.
 The certificates are generated in a child process, because importing `cryptography` would add 6 MB to this process for

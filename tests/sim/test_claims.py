@@ -1,6 +1,6 @@
-"""Unanswered probes justify a claim only while the node's own network is known to work (safety.md 5).
+"""Unanswered probes justify a claim only while the node's own network is known to work.
 
-The simulator's invariant checker must see no overlap of owners.
+The simulator's invariant checker must see no overlap of owners. See docs/design/two-nodes.md#claims.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Edits by command and by hand, under faults, on the three topologies (docs/decisions/0047)."""
+"""Edits by command and by hand, under faults, on the three topologies (docs/design/configuration.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A node has the committed version and the overrides, or it acquires nothing (docs/decisions/0047, rule 4)."""
+"""A node has the committed version and the overrides, or it acquires nothing.
+
+See docs/design/configuration.md#outdated-nodes.
+"""
 
 from __future__ import annotations
 

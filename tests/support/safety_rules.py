@@ -1,7 +1,7 @@
 """Track which tests cover which safety rules.
 
 A test declares its rules with `@pytest.mark.rule(...)`, and a story or scenario with a `# Guards: ...` line. A rule is
-a row of the two-node decision table (O1, S5, F1), a rule for DRBD (R1 to R8), a numbered point of a decision record
+a row of the two-node decision table (O1, S5, F1), a rule for DRBD (R1 to R8), another label in docs/design
 (0003.40), or one of these topics: boot, claim, disk, guard, heal, heartbeats, lease, order, probe, processes, takeover,
 token.
 

@@ -19,7 +19,7 @@ PROSE = (
     "CONTRIBUTING.md",
     "README.md",
     "README.zh.md",
-    "docs/decisions",
+    "docs/design",
     "docs/index.md",
     "docs/internals",
     "docs/pictures",

@@ -1,4 +1,6 @@
-"""List what all builds of one wire version rely on, and detect incompatible changes (docs/decisions/0019).
+"""List what all builds of one wire version rely on, and detect incompatible changes.
+
+See docs/design/heartbeats.md#versions.
 
 `make golden` records the list in tests/data/golden/wire.txt, with one fact per line as "SUBJECT: VALUE". Unlike
 the other golden files, it can only grow until the wire version is raised. There are three kinds of facts:

@@ -1,6 +1,6 @@
 """Decide how services that are already installed, enabled or running come under cluster control.
 
-Setup, `node add` and every configuration change use these rules (docs/decisions/0046-adopting-services.md). The caller
+Setup, `node add` and every configuration change use these rules (docs/design/resources.md#adoption). The caller
 sends `build_inspection` to each node, passes the replies to `plan_adoption`, and applies the resulting requests before
 any daemon loads the resources. A daemon then finds at most one copy, on the node that the preview has named, unless
 the preview has warned about the others.

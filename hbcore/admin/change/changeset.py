@@ -1,8 +1,8 @@
 """Apply a change of the configuration files to a running cluster.
 
 `prepare` validates the change on every node, and `Changeset.write` commits it. The daemons do the rest by themselves
-(docs/decisions/0047), so `Changeset.await_loaded` and `Changeset.verify` only wait. Callers check `has_errors` first,
-so that nothing is committed that a node would reject.
+(docs/design/configuration.md#versions), so `Changeset.await_loaded` and `Changeset.verify` only wait. Callers check
+`has_errors` first, so that nothing is committed that a node would reject.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Check new files against the committed ones, for commands and manual edits alike (docs/decisions/0047).
+"""Check new files against the committed ones, for commands and manual edits alike.
 
 `hbcore.engine.policy.admission` has the checks that depend on the state of the running cluster.
+See docs/design/configuration.md#checks.
 """
 
 from __future__ import annotations

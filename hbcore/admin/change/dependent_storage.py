@@ -1,4 +1,4 @@
-"""Refuse a change after which a service would start again without its storage (docs/decisions/0057 and 0060)."""
+"""Refuse a change after which a service would start again without its storage (docs/design/storage.md#order)."""
 
 from __future__ import annotations
 

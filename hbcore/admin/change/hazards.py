@@ -1,8 +1,8 @@
-"""Find out whether a change of the configuration files needs the operator's consent (docs/decisions/0066).
+"""Find out whether a change of the configuration files needs the operator's consent.
 
 Most settings only say what happens after some later fault, and the preview's findings cover that. While a server is
 absent and may still be running, however, the same edit acts at once: it is a `fence confirm` or a `node fence` by
-another name.
+another name. See docs/design/administration.md#consent.
 """
 
 from __future__ import annotations

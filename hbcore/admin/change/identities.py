@@ -1,4 +1,7 @@
-"""Work out the overrides that are committed with a version: `StoredVersion.overrides` (docs/decisions/0061)."""
+"""Work out the overrides that are committed with a version: `StoredVersion.overrides`.
+
+See docs/design/configuration.md#ids.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +105,7 @@ def require_same_groups(target: StoredVersion, later: Sequence[StoredVersion]) -
 
 
 def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:
-    """Return the version as an intermediate one that omits the `groups` (docs/decisions/0062)."""
+    """Return the version as an intermediate one that omits the `groups` (docs/design/configuration.md#two-versions)."""
     omissions = derive_omissions(version.ref, groups, read_overrides(version).all())
     return replace(version, overrides=(*version.overrides, *omissions))
 

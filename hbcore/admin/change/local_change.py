@@ -1,7 +1,8 @@
-"""Decide what the operator must confirm before a change is committed on this node only (docs/decisions/0047).
+"""Decide what the operator must confirm before a change is committed on this node only.
 
 Such a change cannot ask the other servers whether they still run what it moves or removes. The confirmation applies to
 one command, and is not stored: unlike `hbctl fence confirm`, it never lets a group start.
+See docs/design/configuration.md#checks.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Decide whether a running cluster can switch to new timers and links, and verify that it has.
 
 Nodes reload one at a time, so the old and the new settings are in use together for a while, or for longer if hbctl is
-interrupted. The rules here hold for any order of reloads (docs/decisions/0040-changing-ha-cf.md).
+interrupted. The rules here hold for any order of reloads (docs/design/configuration.md#timing).
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Commit a change that moves resources, or changes `exclusive`, as two versions (docs/decisions/0062).
+"""Commit a change that moves resources, or changes `exclusive`, as two versions.
 
 The first one has the old files, and omits the groups concerned. Commands, whole files and the wizard all use this.
+See docs/design/configuration.md#two-versions.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Find the edits of ha.cf that a node has not loaded yet (docs/decisions/0040).
+"""Find the edits of ha.cf that a node has not loaded yet (docs/design/configuration.md#links).
 
 A node loads each version together with the ha.cf on its disk. A change would thus put another administrator's
 half-finished edit into effect, or leave that node outdated because its reload is refused.

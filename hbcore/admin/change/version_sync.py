@@ -1,6 +1,7 @@
-"""Commit the versions of other nodes, and read the committed configuration for the daemon (docs/decisions/0047).
+"""Commit the versions of other nodes, and read the committed configuration for the daemon.
 
 This runs in the daemon's helper process. `hbcore.daemon.config_follower` decides what to do.
+See docs/design/configuration.md#versions.
 """
 
 from __future__ import annotations

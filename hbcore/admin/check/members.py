@@ -1,4 +1,4 @@
-"""Compare configuration files with the committed members and their roles (docs/decisions/0022).
+"""Compare configuration files with the committed members and their roles (docs/design/quorum.md#membership).
 
 The members are the nodes in `VersionStore.read_accepted_ha_cf`, and their roles are in the committed hbcore.yaml. Both
 are free to change until this node has met a peer.

@@ -109,7 +109,8 @@ class _NetworkChecker:
         elif is_ipv6(ip):
             if not procfs_net.is_ipv6_enabled(device, self._proc):
                 findings.warning(line, "address-ipv6-off", ip=ip, device=device)
-        elif arp_ignore == 8 or (device == "lo" and arp_ignore in (1, 2)):  # probes would get no reply (safety.md 5)
+        elif arp_ignore == 8 or (device == "lo" and arp_ignore in (1, 2)):
+            # Probes would get no reply (docs/design/two-nodes.md#probes).
             findings.warning(line, "arp-ignore", ip=ip, device=device, value=arp_ignore)
         elif procfs_net.has_proxy_arp_pvlan(device, self._proc):
             findings.warning(line, "arp-proxy", ip=ip, device=device)

@@ -3,8 +3,8 @@
 They cover what depends on this host: agents and their parameters, interfaces, subnets, local addresses, settings that
 would make a virtual IP address unreachable, real-time scheduling, and support for the guard (the nftables rules that
 block a group's addresses when its owner's lease expires). They also report protection gaps, failures in which a group
-could run twice, that follow from the configuration alone (safety.md 4: H3, H6 if the guard is turned off, and H8 if
-stale data is allowed; `hbcore.config.parsers.authkeys` reports H7).
+could run twice, that follow from the configuration alone (docs/design/index.md#protection-gaps: H3, H6 if the guard is
+turned off, and H8 if stale data is allowed; `hbcore.config.parsers.authkeys` reports H7).
 
 The checks change nothing. Those of users and of the guard run last, and only if no error has been found.
 """

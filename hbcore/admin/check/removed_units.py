@@ -1,6 +1,7 @@
 """Reject a change after which systemd would start a unit of an exclusive group on every node.
 
-A unit that loses its gate is disabled, but that does not keep another unit from pulling it in (docs/decisions/0059).
+A unit that loses its gate is disabled, but that does not keep another unit from pulling it in
+(docs/design/resources.md#gates).
 """
 
 from __future__ import annotations

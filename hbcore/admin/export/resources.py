@@ -94,7 +94,7 @@ def _describe_address(address: Address) -> PrimitiveSpec:
         "iflabel": address.label or "",
         "broadcast": address.broadcast or "",
     }
-    if ":" in address.ip:  # docs/decisions/0007-ipv6-and-address-lifetimes.md
+    if ":" in address.ip:  # docs/design/addresses.md#lifetimes
         parameters |= {"nodad": "true", "preferred_lft": "0"}
     return PrimitiveSpec(VIP_AGENT, parameters)
 

@@ -1,4 +1,4 @@
-"""Write the `id` of groups into hbcore.yaml, as part of a command's edit (docs/decisions/0061)."""
+"""Write the `id` of groups into hbcore.yaml, as part of a command's edit (docs/design/configuration.md#ids)."""
 
 from __future__ import annotations
 

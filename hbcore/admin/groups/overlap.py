@@ -2,7 +2,7 @@
 
 The answer decides between a failover within a second and one that needs fencing, and a service's name does not reveal
 it. A plan always assumes "no". A client that gets a question with it may ask its user, and plan again with the answer
-as the group's `exclusive` (docs/decisions/0063-overlap-question.md).
+as the group's `exclusive` (docs/design/administration.md#overlap).
 """
 
 from __future__ import annotations

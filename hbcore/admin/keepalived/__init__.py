@@ -5,5 +5,5 @@ really does on one node, with the help of `scripts` and `routes`. `leftovers` re
 use. `plan` combines the nodes into one cluster, and `render` writes its files. `importer` is the entry point, and
 `sources` finds its input.
 
-The behavior that is reproduced is that of keepalived 2.2.7 (docs/decisions/0038-keepalived-import.md).
+The behavior that is reproduced is that of keepalived 2.2.7 (docs/design/administration.md#keepalived).
 """

@@ -6,5 +6,5 @@ rules for what may run next, which the client and the nodes both apply. The othe
 - `preflight` exports the running cluster, and checks that it and the node are ready.
 - `steps` has the steps, which use `storage` for the node's files and `cib` to observe and switch Pacemaker.
 
-docs/decisions/0044-migration-to-pacemaker.md explains why at most one cluster manager can act at any time.
+docs/design/administration.md#migration explains why at most one cluster manager can act at any time.
 """

@@ -2,7 +2,7 @@
 
 The code behind `hbctl cluster setup`, `node add` and `config import` blocks, so a `ProvisionSession` runs it in a
 thread. Progress and host key prompts are delivered on the caller's event loop, and nothing uses the terminal. See
-docs/decisions/0039-typed-requests.md.
+docs/design/administration.md#requests.
 """
 
 from __future__ import annotations

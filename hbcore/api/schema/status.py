@@ -57,7 +57,7 @@ class Protection(ApiStruct, frozen=True, kw_only=True):
             "two-node": Two-node mode presumes that a lost peer is dead, unless a ping or an address probe disagrees.
             "none": None of these safeguards applies.
         gaps: The protection gaps: failures in which a group could still run twice. They are listed even while the
-            cluster is healthy; see docs/internals/safety.md.
+            cluster is healthy; see docs/design/index.md#protection-gaps.
     """
 
     level: ProtectionLevel

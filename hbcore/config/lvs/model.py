@@ -125,4 +125,4 @@ class DirectorConfig(Struct, frozen=True):
 
     services: tuple[VirtualServiceConfig, ...] = ()
     maintenancedir: str = ""
-    autoreload: bool = False  # manual edits apply before they are committed (docs/decisions/0047)
+    autoreload: bool = False  # manual edits apply before they are committed (docs/design/configuration.md#edited-files)

@@ -1,4 +1,4 @@
-"""Reset stale client connections after a takeover (docs/decisions/0013-connection-reset.md).
+"""Reset stale client connections after a takeover (docs/design/addresses.md#connections).
 
 The node that holds an address sends the list of its TCP connections to the peer. After a takeover, the new owner sends
 each listed client a tickle ACK. The client's reply provokes a reset, so it reconnects without waiting for a timeout.

@@ -1,7 +1,8 @@
-"""Let the kernel keep the disk of an exclusive group from being mounted on two nodes (docs/decisions/0060).
+"""Let the kernel keep the disk of an exclusive group from being mounted on two nodes.
 
 `ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
 another node. Neither opens it for a probe, and the engine learns nothing except that an operation has failed.
+See docs/design/storage.md#one-mount.
 """
 
 from __future__ import annotations

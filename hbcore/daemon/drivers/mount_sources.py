@@ -1,4 +1,4 @@
-"""Verify that what is mounted on a resource's directory is that resource (docs/decisions/0060).
+"""Verify that what is mounted on a resource's directory is that resource (docs/design/storage.md#mounting).
 
 systemd and `mount_helper` take any mount there for their own. A mistake here would stop a healthy service, so only a
 mount that hbcored has not made is compared, and every doubt leaves the operation's result.

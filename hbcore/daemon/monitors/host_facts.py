@@ -208,12 +208,12 @@ def _heartbeat_devices(config: ClusterConfig) -> list[str]:
 def _select_ping_target(
     config: ClusterConfig, resolved: VipPlacement, host_addresses: list[HostAddress], gateway: Callable[[str], str]
 ) -> str:
-    """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
+    """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "".
 
     A ping node qualifies if it is in any subnet of that interface, of either address family: its reply proves that the
     same interface, cable and switch work, regardless of the VIP's own prefix. The interface's default gateway always
     qualifies, even outside those subnets (an `onlink` route). A ping group qualifies only if all its members do,
-    because a reply from any member counts for the whole group.
+    because a reply from any member counts for the whole group. See docs/design/two-nodes.md#connectivity.
     """
     subnets = [parse_network(resolved.ip, resolved.prefix), *(a.network for a in host_addresses)]
     router = gateway(resolved.device)

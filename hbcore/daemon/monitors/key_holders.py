@@ -1,4 +1,4 @@
-"""Find the former members that still have a valid key (docs/decisions/0050).
+"""Find the former members that still have a valid key (docs/design/administration.md#tunnel).
 
 A node records which members have had each of its keys. It needs no notice of a removal or a rotation: a name that is
 recorded for a current key, but is not in the node list, is that of a machine that can still command the cluster.

@@ -1,8 +1,9 @@
-"""Remember when each group last served on this node with its present resources (docs/decisions/0064).
+"""Remember when each group last served on this node with its present resources.
 
 The times are stored by a digest of the resources, so they follow a renamed group, and do not apply to an edited one.
 The digest includes the node's name, because a node may be rebuilt from a copy of another one's disk.
 The engine does not depend on them. A file that is missing or damaged leaves every group untested.
+See docs/design/administration.md#standbys.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Follow a migration to Pacemaker, and decide which commands it leaves to hbcored.
 
-The migration relies on the groups staying frozen (docs/decisions/0044-migration-to-pacemaker.md). Its record is not
+The migration relies on the groups staying frozen (docs/design/administration.md#migration). Its record is not
 polled: each step that matters here plans a maintenance command, which makes the daemon read it.
 """
 

@@ -1,4 +1,4 @@
-"""Remember the ping targets of the groups that the peer takes over after a timeout (docs/decisions/0032).
+"""Remember the ping targets of the groups that the peer takes over after a timeout (docs/design/two-nodes.md#proof).
 
 Such a group has one writer only if an isolated owner stops it, and an isolated standby does not start it. Both depend
 on the ping target. That is found through the node's own address and default route, so the fault that isolates a node

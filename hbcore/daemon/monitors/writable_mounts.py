@@ -1,4 +1,4 @@
-"""Fail the monitor of a mount whose file system no longer accepts writes (docs/decisions/0060).
+"""Fail the monitor of a mount whose file system no longer accepts writes (docs/design/storage.md#mounting).
 
 Agents and systemd only look at the mount table, in which a file system stays after its disk has died. A successful
 monitor of a mount, whatever its agent, is therefore followed by a `WriteProbe`. The engine sees only the monitor's

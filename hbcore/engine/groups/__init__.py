@@ -16,5 +16,5 @@ decides when a group is claimed, and `hbcore.engine.controller` when it is start
 `blockers` lists the reasons why a group cannot run on a node.
 
 Nothing here performs I/O or reads a clock. Timestamps ending in `_ns` are nanoseconds on the engine's clock, and 0
-means "never" or "not set". References to safety.md mean docs/internals/safety.md.
+means "never" or "not set".
 """

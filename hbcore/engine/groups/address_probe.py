@@ -1,7 +1,8 @@
-"""Track which hosts answer for a group's addresses, and whether the peer's host answers (safety.md 5).
+"""Track which hosts answer for a group's addresses, and whether the peer's host answers.
 
 Probes use ARP or Neighbor Discovery and run in rounds. Only completed rounds count as silence. If a lost peer answers
 for an address, it vetoes a takeover until the address has been silent for a full deadtime.
+See docs/design/two-nodes.md#probes.
 """
 
 from __future__ import annotations
@@ -254,7 +255,7 @@ class AddressProbe(Struct):
     def is_conflict_confirmed(self, now_ns: int) -> bool:
         """True once a host outside the cluster has answered for an address for three rounds and three seconds.
 
-        The takeover then continues with an alarm (safety.md 4, row S9).
+        The takeover then continues with an alarm (docs/design/two-nodes.md#table, row S9).
         """
         return self.foreign_rounds >= CONFLICT_ROUNDS and now_ns - self.foreign_since_ns >= CONFLICT_NS
 

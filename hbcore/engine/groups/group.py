@@ -226,7 +226,7 @@ class Group:
         """True if the kernel guard blocks the group's addresses when the lease expires.
 
         The guard is a set of nftables rules. It never applies to exclusive groups, which keep running if hbcored fails
-        (safety.md 6).
+        (docs/design/addresses.md#guard).
         """
         return self.definition.is_gated
 
@@ -328,7 +328,8 @@ class Group:
             self.primaries = record.primaries
             self.lifecycle.restore_records(record.resources)
         for replica in self.replicas:
-            # A peer that is still connected may be reconfigured while hbcored is stopped here (safety.md 13).
+            # A peer that is still connected may be reconfigured while hbcored is stopped here
+            # (docs/design/storage.md#gap-h8).
             replica.peer_protected = stored.peer_protected and (resumed or stored.replicas_disconnected)
         self.in_outage = stored.assigned and record is None and not resumed  # the machine went down as the owner
         if stored.frozen:

@@ -1,4 +1,4 @@
-"""Decide which of a group's hooks run on this node, and in what order (docs/decisions/0035).
+"""Decide which of a group's hooks run on this node, and in what order (docs/design/resources.md#hooks).
 
 The hooks follow the group's phase and never influence it. One command runs at a time. An `active` hook is dropped, or
 killed, as soon as the group leaves the node.

@@ -2,7 +2,7 @@
 
 Tracks the group's phase, the state of each resource and the reason for an involuntary stop. Whether to start or stop is
 decided in `hbcore.engine.controller`. A stop that keeps failing blocks the group. The rules follow Pacemaker's
-(docs/decisions/0045).
+(docs/design/resources.md#records).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""This node's ownership of one group (safety.md 2), and its pending takeover claim (docs/decisions/0015).
+"""This node's ownership of one group, and its pending takeover claim (docs/design/two-nodes.md#claims).
 
 Fields are changed only through the methods of these classes. Ownership is released with a higher epoch than either node
 has seen, and the peer learns of the release only after it is on disk or DISK_WAIT_NS has passed.
-`hbcore.engine.policy.ownership_transfer` decides when ownership moves.
+`hbcore.engine.policy.ownership_transfer` decides when ownership moves. See docs/design/two-nodes.md#ownership.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND
 
-DISK_WAIT_NS = 200 * MS  # the longest that a full or stalled disk may delay a takeover (safety.md 8)
+# The longest that a full or stalled disk may delay a takeover (docs/design/processes.md#disk-failures).
+DISK_WAIT_NS = 200 * MS
 INHERITED = "inherited"  # `Ownership.acquired_by` if the previous daemon was the owner
 
 # Competing claims can delay a takeover by at most this many deadtimes, or by the floor if that is longer.

@@ -1,4 +1,4 @@
-"""The state of one resource on this node, and the evaluation of its status results (docs/decisions/0045).
+"""The state of one resource on this node, and the evaluation of its status results (docs/design/resources.md#records).
 
 The agent is believed. A resource has a record from before its start, or from when it is first seen running, until a
 stop succeeds. The record replaces a status that is unusable, but never overrules one that says "running". An unknown

@@ -11,6 +11,5 @@ The views and checks are updated from the events that pulse sends and are read b
 the decisions. While nothing changes ("steady state"), pulse does not forward routine heartbeats and ping replies; the
 `assume_*` methods then advance the timestamps.
 
-Timestamps ending in `_ns` are nanoseconds on the engine's clock, and 0 means "never" or "not set". References to
-safety.md mean docs/internals/safety.md.
+Timestamps ending in `_ns` are nanoseconds on the engine's clock, and 0 means "never" or "not set".
 """

@@ -1,7 +1,8 @@
-"""Check this node's network connectivity by continuously pinging a ping node or gateway (safety.md 1).
+"""Check this node's network connectivity by continuously pinging a ping node or gateway.
 
 A check is OK if a request sent within the last lease time was answered. If the target answers neither node for a
 deadtime, the check is suspended: its failure then proves nothing about this node's network.
+See docs/design/two-nodes.md#connectivity.
 """
 
 from __future__ import annotations
@@ -108,8 +109,9 @@ class ConnectivityCheck(Struct):
         """Suspend the check if its target answers neither node, or resume it. `peer` is the peer's result.
 
         Call this only while both nodes hear each other. If neither reaches the target for a deadtime, the check is
-        suspended (safety.md 4). If the target then answers only the peer, this node's network is at fault after all and
-        the suspension ends. That takes at least ARP_GRACE_NS, because until then this node's reply may just be delayed.
+        suspended (docs/design/two-nodes.md#connectivity). If the target then answers only the peer, this node's network
+        is at fault after all and the suspension ends. That takes at least ARP_GRACE_NS, because until then this node's
+        reply may just be delayed.
         """
         if self.is_ok(now_ns) or peer is not Connectivity.OK:
             self.peer_only_since_ns = 0

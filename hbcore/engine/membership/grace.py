@@ -1,8 +1,9 @@
-"""Measure how long a peer has been unreachable, for the decisions that wait for the grace period (safety.md 12).
+"""Measure how long a peer has been unreachable, for the decisions that wait for the grace period.
 
 A peer's silence is meaningful only while this node could have heard it. The time therefore counts from the latest
 of these: the last two-way contact, the return of this node's connectivity (two nodes) or of quorum, and the end of a
 local stall. After a switch has rebooted, every node gets a full grace period to reappear.
+See docs/design/fencing.md#grace-period.
 """
 
 from __future__ import annotations

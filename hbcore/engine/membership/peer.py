@@ -4,7 +4,7 @@
 during which this node was running, and never before initdead has passed since boot. Local stalls only extend the wait.
 
 A peer that has not been heard may be the sender of heartbeats that this version cannot read. Its initdead then counts
-from the last of them (safety.md 3).
+from the last of them (docs/design/heartbeats.md#contact).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Decide whether an operator may take a group from an absent node that it waits for (docs/decisions/0065).
+"""Decide whether an operator may take a group from an absent node that it waits for (docs/design/placement.md#home).
 
 A group with `failover: manual` waits for its home, which may have data that no other node has. A new home cannot be
 taken back once the group may have started there. It is therefore stored last, when the old one is known to be off: a

@@ -48,8 +48,8 @@ _Record = TypeVar("_Record", bound=OverrideBase)
 class OverrideSet:
     """The latest override or tombstone for each (kind, subject).
 
-    The GROUP_KINDS are stored and replicated under the group's ID (docs/decisions/0061). That is their subject
-    in the constructor, `configure`, `all`, `receive` and `select_batch`. The other methods use `GroupDef.name`.
+    The GROUP_KINDS are stored and replicated under the group's ID (docs/design/configuration.md#ids). That is their
+    subject in the constructor, `configure`, `all`, `receive` and `select_batch`. The other methods use `GroupDef.name`.
 
     Attributes:
         identities: The ID of each configured group, by name.

@@ -1,4 +1,4 @@
-"""Set, complete and cancel the pins of groups (docs/decisions/0035).
+"""Set, complete and cancel the pins of groups (docs/design/placement.md#moves).
 
 A pin is a pending move until the group has started on its node, and a preference from then on. A `MovedOverride`
 describes the latest pin that has become a preference. It outlasts that pin during a later move, so that canceling the

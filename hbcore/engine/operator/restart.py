@@ -1,4 +1,4 @@
-"""Restart a group in place on an operator's request, exactly once (docs/decisions/0035).
+"""Restart a group in place on an operator's request, exactly once (docs/design/placement.md#moves).
 
 The request travels as the group's `RestartOverride`. The owner answers in the same override, so any node can follow
 the progress:

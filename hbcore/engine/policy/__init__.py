@@ -29,5 +29,5 @@ The other modules serve both modes:
 * `reconfiguration` decides when a new node list may be loaded.
 * `protection_gaps` lists the faults that a group is not protected against.
 
-The rules are specified in docs/internals/safety.md, which the code cites by section ("safety.md 4").
+The pages listed in docs/design/index.md specify the rules.
 """

@@ -1,4 +1,4 @@
-"""Decide whether new group definitions may be committed (docs/decisions/0047, "Changes").
+"""Decide whether new group definitions may be committed (docs/design/configuration.md#changes).
 
 Votes and leases belong to groups, so they do not protect a resource that two versions have in different groups.
 Structural changes therefore happen one at a time: when one is committed, no server still runs what an earlier one has

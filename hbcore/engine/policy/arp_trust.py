@@ -1,4 +1,4 @@
-"""Decide which ARP and NDP replies count as evidence (safety.md 5, docs/decisions/0052).
+"""Decide which ARP and NDP replies count as evidence (docs/design/two-nodes.md#untrusted-arp).
 
 A virtual network may answer from its own table, even for a machine that is off. With `arp_replies: untrusted`, or after
 `hbctl fence confirm --ignore-arp`, the replies for a node are therefore discarded, but only once it is known to be off.

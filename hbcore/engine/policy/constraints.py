@@ -1,4 +1,4 @@
-"""Colocation, ordering and anti-colocation constraints between groups (docs/decisions/0054).
+"""Colocation, ordering and anti-colocation constraints between groups (docs/design/placement.md#targets).
 
     runs_with:     The group runs on the same node as the other group, and waits until that group runs.
     starts_after:  The group starts once the other group runs on any node. It keeps running if that group stops later.

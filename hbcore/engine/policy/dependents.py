@@ -1,4 +1,4 @@
-"""Stop ordered dependents before their primary, and start them after it (docs/decisions/0057).
+"""Stop ordered dependents before their primary, and start them after it (docs/design/placement.md#dependents).
 
 An ordered dependent both runs with and starts after its primary. It behaves like the last resource of that group: it
 does not run while a service of the primary stops or starts, whatever the reason. The rule concerns only the groups on

@@ -154,7 +154,7 @@ def is_peer_starting(state: EngineState, group: Group, now_ns: int) -> bool:
 def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the end of `initdead` does not permit this node of a pair to take over the group.
 
-    This is Corosync's `wait_for_all`, for exclusive groups (docs/decisions/0003, point 44). It does not apply to a
+    This is Corosync's `wait_for_all`, for exclusive groups (docs/design/two-nodes.md#proof). It does not apply to a
     group that has kept running through a crash of hbcored.
     """
     if not group.exclusive or not state.has_started_alone or group.is_owner:
@@ -284,7 +284,7 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
 def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
 
-    See docs/decisions/0003, point 4.
+    See docs/design/two-nodes.md#table.
     """
     confirmations = (off.find_replicated(state, peer) for peer in state.silent_holders(group, now_ns))
     return any(confirmation is not None and confirmation.by_operator for confirmation in confirmations)

@@ -1,4 +1,4 @@
-"""Decide whether another node must be fenced, or what keeps it from being fenced (safety.md 11).
+"""Decide whether another node must be fenced, or what keeps it from being fenced (docs/design/fencing.md#causes).
 
 Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
 that can run that group. `FenceCause` lists the causes: the node has been silent or has received nothing for the grace

@@ -1,4 +1,4 @@
-"""Decide which node fences first, if several have a cause (safety.md 11, rule 4).
+"""Decide which node fences first, if several have a cause (docs/design/fencing.md#turns).
 
 With a majority, the nodes go in the order of their names, so that they do not all call the same device. The nodes of a
 pair take turns, so that they do not power each other off in a partition.
@@ -49,7 +49,7 @@ def is_race(peer: PeerView, cause: FenceCause) -> bool:
 
 
 def is_own_turn(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if this node may fence its only peer now (safety.md 11, rule 4).
+    """True if this node may fence its only peer now (docs/design/fencing.md#turns).
 
     Turn 0 begins a grace period after the last contact, and another one after each fence delay. What a node observes
     can make it miss a turn, but does not move one. The first turns alternate by the number of exclusive groups that

@@ -1,8 +1,8 @@
-"""Begin, permit and cancel the attempts to fence another node, and record their results (safety.md 11).
+"""Begin, permit and cancel the attempts to fence another node, and record their results.
 
 `fence_causes` says why a node must be fenced, and `fence_turns` which node may do so now. An attempt is canceled when
 its cause ends. A successful fence applies only to the incarnation (run of hbcored) that was known when fencing was
-requested.
+requested. See docs/design/fencing.md#attempts.
 
 An agent that cannot reach its device keeps trying, so a command that was due when it was given could take effect in the
 peer's turn, or after contact has returned. An attempt therefore only asks a device for its status. Each command to

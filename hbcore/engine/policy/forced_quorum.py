@@ -1,4 +1,4 @@
-"""Forced quorum: let the last survivor run groups on its own vote (docs/decisions/0031-forced-quorum.md).
+"""Forced quorum: let the last survivor run groups on its own vote (docs/design/quorum.md#forced-quorum).
 
 `hbctl cluster force-quorum` sets an override that names this node's incarnation (the current run of hbcored), so it
 survives a reload but not a reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. It never

@@ -1,4 +1,4 @@
-"""How a group's health checks affect the choice of its node, for every cluster size (docs/decisions/0033).
+"""How a group's health checks affect the choice of its node, for every cluster size (docs/design/placement.md#health).
 
 - `find_blocker`: with `all_fail: stop`, a node that does not pass is not eligible.
 - `find_deferral`: in either mode, this node leaves the group to an eligible node that passes.

@@ -1,4 +1,4 @@
-"""Keep a group with `failover: manual` on its *home*, the only node that may run it (docs/decisions/0065).
+"""Keep a group with `failover: manual` on its *home*, the only node that may run it (docs/design/placement.md#home).
 
 The home is an override, and acts like a mandatory location constraint in Pacemaker. Only an operator's command replaces
 it (`hbcore.engine.operator.failover`). The engine never chooses one, because it cannot know which node has the data. It

@@ -1,4 +1,4 @@
-"""How the groups that run with a primary affect the choice of its node (docs/decisions/0054).
+"""How the groups that run with a primary affect the choice of its node (docs/design/placement.md#influence).
 
 As with Pacemaker's colocation option `influence`, a primary avoids the nodes on which a dependent cannot run, unless no
 node is better. Only failures, faults and homes count. A dependent that is merely not ready, as during a probe, a move

@@ -1,4 +1,4 @@
-"""Freeze a group for maintenance, and take it back under control afterwards (safety.md 14).
+"""Freeze a group for maintenance, and take it back under control afterwards (docs/design/placement.md#maintenance).
 
 A replicated override (`MaintenanceOverride`) requests both. Each node then decides for itself:
 

@@ -4,7 +4,7 @@ Implements `OwnershipPolicy`. This module casts and withdraws this node's vote. 
 after the group has stopped. Pulse counts the votes for an election (`hbcore.engine.pulse.elections`), because it renews
 the lease.
 
-Rule numbers refer to docs/decisions/0021.
+Rule numbers refer to docs/design/quorum.md#votes.
 """
 
 from __future__ import annotations
@@ -581,7 +581,8 @@ def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
 def _may_peer_presume_stop(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this is one of two nodes, cannot be fenced, and has been isolated for as long as two-node mode allows.
 
-    The peer may be in that mode, in which it takes an exclusive group over after a timeout (docs/decisions/0022).
+    The peer may be in that mode, in which it takes an exclusive group over after a timeout
+    (docs/design/quorum.md#membership).
     """
     if len(state.config.nodes) > 2 or not group.exclusive or state.quorum_forced:
         return False

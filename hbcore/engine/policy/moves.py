@@ -1,6 +1,7 @@
-"""Remove, then add: order the two versions that move a resource or change `exclusive` (docs/decisions/0062).
+"""Remove, then add: order the two versions that move a resource or change `exclusive`.
 
 The first version omits the groups concerned. The second one is admitted once they have stopped on every node.
+See docs/design/configuration.md#two-versions.
 """
 
 from __future__ import annotations

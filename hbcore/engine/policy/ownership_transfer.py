@@ -1,4 +1,4 @@
-"""Decide when ownership of a group moves between two nodes (safety.md 2).
+"""Decide when ownership of a group moves between two nodes (docs/design/two-nodes.md#ownership).
 
 A node becomes the owner only if the peer releases the group or leaves, the decision table allows a claim, or the peer
 does not contest resources or stored ownership found at startup. A new daemon inherits its predecessor's ownership.
@@ -152,9 +152,10 @@ def _is_unowned(state: EngineState, group: Group, inputs: DecisionInputs) -> boo
 
 
 def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, acquired_by: str) -> None:
-    """Become the owner with the given epoch. The start waits until the change is on disk (safety.md 8).
+    """Become the owner with the given epoch. The start waits until the change is on disk.
 
     `acquired_by` is "release", "bye", or the name of the row that allowed the claim.
+    See docs/design/processes.md#disk-failures.
     """
     group.ownership.acquire(epoch, acquired_by, state.next_persist_seq, now_ns)
     group.address_probe.schedule_now()
@@ -164,7 +165,7 @@ def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, ac
 def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
     """Release a stopped group to the peer, raising its epoch (ownership counter) above that of both nodes.
 
-    Heartbeats announce the release once it is on disk (safety.md 8).
+    Heartbeats announce the release once it is on disk (docs/design/processes.md#disk-failures).
     """
     group.ownership.release(peer_epoch(state, group), state.next_persist_seq, now_ns)
     begin_hold_off(state, group, now_ns)

@@ -1,6 +1,6 @@
 """List the faults that a group is not protected against, and derive its protection level.
 
-The gaps H1 to H7 are described in safety.md 4, H8 in 13, and the levels in safety.md 9 and 10. Every gap that
+The gaps H1 to H8 and the levels are described in docs/design/index.md#protection-gaps. Every gap that
 applies is reported, even while the cluster is healthy. A group's level is determined by its worst gap, and the
 cluster's level by its least protected group.
 """
@@ -107,7 +107,7 @@ def _key_gaps(key_bits: int) -> Iterator[ProtectionGap]:
 
 
 def is_probe_blind(group: Group) -> bool:
-    """True if address probes apparently cannot detect the peer (safety.md 5).
+    """True if address probes apparently cannot detect the peer (docs/design/two-nodes.md#probes).
 
     That is the case if the peer has never answered one, even while it was running the group and sending heartbeats.
     """

@@ -1,8 +1,8 @@
-"""Decide whether a running node may load a new configuration (docs/decisions/0022 and 0034).
+"""Decide whether a running node may load a new configuration.
 
 Each node checks its pending configuration for itself. Two node lists that are in use at the same time differ by at most
 one added, removed or replaced node, so their majorities share a live node. `hbcore.engine.pulse.renumbering` carries
-pulse's state over to the new list.
+pulse's state over to the new list. See docs/design/quorum.md#membership and docs/design/placement.md#maintenance.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
 def list_still_held(state: EngineState, held: Iterable[str], now_ns: int) -> tuple[str, ...]:
     """Return the groups `held` since the boot, without those that a node now runs under this node's version.
 
-    Taking such a group over only continues what the cluster does already (docs/decisions/0047).
+    Taking such a group over only continues what the cluster does already (docs/design/configuration.md#edited-files).
     """
     return tuple(name for name in held if not _find_current_owner(state, name, now_ns))
 
@@ -85,9 +85,9 @@ def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int
 
 
 def find_severed_peers(state: EngineState, links: Iterable[LinkConfig], now_ns: int) -> list[str]:
-    """Return the peers that have a working link to this node, but none among `links` (docs/decisions/0040).
+    """Return the peers that have a working link to this node, but none among `links`.
 
-    A one-way link does not count as working, so that a reload can repair it.
+    A one-way link does not count as working, so that a reload can repair it. See docs/design/configuration.md#links.
     """
     new = {link.channel for link in links}
     kept = {link.name for link in state.config.links if link.channel in new}

@@ -1,7 +1,7 @@
-"""Apply the rules of `replication_rules` to a group's DRBD replicas, for every cluster size (safety.md 13).
+"""Apply the rules of `replication_rules` to a group's DRBD replicas, for every cluster size.
 
 A DRBD group has exactly two nodes that may run it; "the peer" is the other one. Which copy is current is recorded
-only in DRBD's own metadata.
+only in DRBD's own metadata. See docs/design/storage.md#drbd.
 
 The fence-peer handler's request travels in heartbeats, as an `OutdateOverride`. The peer answers in the same override
 once it has read back that its disk is outdated.

@@ -1,4 +1,4 @@
-"""The rules that keep DRBD from losing acknowledged writes (safety.md 13).
+"""The rules that keep DRBD from losing acknowledged writes (docs/design/storage.md#drbd).
 
 The functions are pure, and are shared by the engine (`hbcore.engine.policy.replication`) and the model check. They
 cover R2 to R6. R1 and R8 are part of `ReplicaState.protected`, and DRBD's own metadata enforces R7.

@@ -1,4 +1,7 @@
-"""Decide whether a failed stop on this node ends in its own fencing, by a device or its watchdog (safety.md 12)."""
+"""Decide whether a failed stop on this node ends in its own fencing, by a device or its watchdog.
+
+See docs/design/fencing.md#failed-stops and docs/design/fencing.md#watchdog.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The target placement: the node on which each group belongs (docs/decisions/0054).
+"""The target placement: the node on which each group belongs (docs/design/placement.md#targets).
 
 It is a pure function of the engine's state, and takes constraints, pins, standby, health checks, failures and the
 failback policy into account. The engine moves groups toward it (`hbcore.engine.policy.placement`), and every preview

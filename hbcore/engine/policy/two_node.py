@@ -1,4 +1,4 @@
-"""The ownership policy for two nodes: follow the decision table (safety.md 4).
+"""The ownership policy for two nodes: follow the decision table (docs/design/two-nodes.md#table).
 
 Implements `OwnershipPolicy`. A claim proceeds only while a row of `two_node_table` allows it. Releases and the
 confirmation of stored ownership are handled in `ownership_transfer`.
@@ -232,7 +232,8 @@ def _find_ownership_doubt(state: EngineState, group: Group, inputs: DecisionInpu
 def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
     """True if this node cannot start the stopped group for lack of connectivity, but the peer could.
 
-    This applies only to a peer that is heard, but has not heard this node for a deadtime (safety.md 4, row O6).
+    This applies only to a peer that is heard, but has not heard this node for a deadtime
+    (docs/design/two-nodes.md#table, row O6).
     """
     report = state.peer.group_report(group.wire_id)
     return (
@@ -247,7 +248,7 @@ def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionIn
 
 
 def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if an owner that reaches no other host must now stop the group (safety.md 4, row O7).
+    """True if an owner that reaches no other host must now stop the group (docs/design/two-nodes.md#table, row O7).
 
     A non-exclusive group stops at once, and an exclusive one after the grace period, which the first call starts.
     Nothing stops while the first ping reply is still awaited.
@@ -308,7 +309,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, no
     """True if hbcored has crashed under a group that it ran, and the silent peer has not taken that group over.
 
     Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
-    restarts a resource while its peer is lost (docs/decisions/0010).
+    restarts a resource while its peer is lost (docs/design/processes.md#hot-restart).
     """
     if not group.has_kept_running or not group.ownership.assigned:
         return False
@@ -379,17 +380,18 @@ def _find_startup_doubt(state: EngineState, group: Group, now_ns: int) -> str:
     if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
         return Obstacle.NODE_LIST_DIFFERS
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
-    # The peer would not wait for the end of the longer leases (docs/decisions/0040).
+    # The peer would not wait for the end of the longer leases (docs/design/configuration.md#timing).
     if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns, group):
         return Obstacle.TIMING_UNCONFIRMED
     return ""
 
 
 def _find_stop_doubt(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
-    """Return why the peer may still be running an exclusive group that no probe finds there, or "" (safety.md 12).
+    """Return why the peer may still be running an exclusive group that no probe finds there, or "".
 
     An owner that is unplugged, paused or partitioned is as silent as one without power, and its writes reach the
     storage when the fault ends. No timeout covers that, so only `unfenced_disk: accept` lets one replace the proof.
+    See docs/design/two-nodes.md#proof.
     """
     if not group.exclusive or inputs.fenced:
         return ""
@@ -460,7 +462,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
 
 
 def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
-    """Return how long a claim must be announced before it completes (safety.md 4).
+    """Return how long a claim must be announced before it completes (docs/design/two-nodes.md#claims).
 
     The full duration lets a live peer object or give way. One heartbeat interval is enough for a non-exclusive group
     whose owner's host has not answered for a deadtime: an owner that cannot send loses its lease. Without a ping

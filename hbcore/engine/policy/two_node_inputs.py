@@ -14,7 +14,7 @@ from hbcore.model.heartbeat import (
 
 
 def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionInputs:
-    """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
+    """Collect the inputs of the two-node decision table (docs/design/two-nodes.md#table) for the group."""
     peer_state = state.peer.state(now_ns)
     # A machine that a device has fenced may be answering again because it has rebooted.
     host_alive = (
@@ -71,7 +71,7 @@ def _address_status(state: EngineState, group: Group, now_ns: int) -> VipStatus:
     """Return which kind of host answers for the group's addresses.
 
     While node lists differ, a foreign holder may be a member according to a newer list. It then remains FOREIGN
-    indefinitely, so that the address is not taken from it (docs/decisions/0022).
+    indefinitely, so that the address is not taken from it (docs/design/quorum.md#membership).
     """
     node_lists_differ = state.config_sync.has_node_list_mismatch(now_ns)
     return (

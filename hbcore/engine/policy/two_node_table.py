@@ -1,4 +1,4 @@
-"""The decision table of two-node mode (safety.md 4).
+"""The decision table of two-node mode (docs/design/two-nodes.md#table).
 
 The table maps what a node knows about one group to an action. The first matching row decides, so the order of the rows
 matters. The module is pure: the caller has already checked the freshness of every input, and `two_node` executes the
@@ -17,7 +17,7 @@ from hbcore.model.heartbeat import Connectivity
 
 
 class PeerState(StrEnum):
-    """The state of heartbeat contact with a peer (safety.md 1)."""
+    """The state of heartbeat contact with a peer (docs/design/heartbeats.md#contact)."""
 
     TWO_WAY = "two-way"  # heard, and echoes a heartbeat that this node sent within the lease time
     ONE_WAY = "one-way"  # heard, but without such an echo
@@ -124,7 +124,7 @@ class DecisionInputs(Struct, frozen=True):
 
 
 class DecisionRow(Struct, frozen=True):
-    """One row of the table. `name` is its label in safety.md 4; a label can cover several rows.
+    """One row of the table. `name` is its label in docs/design/two-nodes.md#table; a label can cover several rows.
 
     `obstacle` is the reason why the row does not let a non-owner claim the group, or the owner start it.
     """

@@ -1,7 +1,7 @@
 """Decision logic of the pulse process: heartbeats, leases, elections and pings.
 
 Pulse is the small process that sends heartbeats and renews leases on behalf of the daemon
-(docs/decisions/0002-process-model.md). This package performs no I/O and reads no clock, so the same code runs in the
+(docs/design/processes.md#supervision). This package performs no I/O and reads no clock, so the same code runs in the
 real event loop (hbcore/pulse/loop.py) and in the simulator. The caller passes each input and the current time to
 `PulseCore`, executes the effects that it returns, and calls `PulseCore.on_timer()` again by
 `PulseCore.next_deadline()`.

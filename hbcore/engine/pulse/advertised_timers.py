@@ -1,7 +1,7 @@
 """Keep the deadtime and grace period in heartbeats long enough for this node's leases across a change of timing.
 
 The peers wait for the advertised times before they take over. Longer times are therefore announced before the hot
-restart, and shorter ones only after the inherited leases have ended (docs/decisions/0040-changing-ha-cf.md).
+restart, and shorter ones only after the inherited leases have ended (docs/design/configuration.md#timing).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The pulse state machine: schedule heartbeats and pings, renew leases, and forward events to the daemon.
 
 Sending heartbeats and renewing leases go together: pulse does both while the daemon is presumed alive, and stops both
-when it is not (docs/internals/safety.md, section 7). After that, it sends only a few final heartbeats to notify the
+when it is not (docs/design/processes.md#supervision). After that, it sends only a few final heartbeats to notify the
 peers.
 """
 

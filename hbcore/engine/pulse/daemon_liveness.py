@@ -1,4 +1,4 @@
-"""Track whether the daemon counts as alive (docs/internals/safety.md, section 7) and when to restart it.
+"""Track whether the daemon counts as alive (docs/design/processes.md#supervision) and when to restart it.
 
 A daemon that died is restarted at once, then after growing delays, and at most ten times a minute, so that a crash loop
 does not take CPU time from the services.

@@ -2,7 +2,7 @@
 
 After a boot, a node listens for its own name before it sends heartbeats. If two machines share a name, the newcomer
 refuses to join the cluster until hbcored is restarted. A replayed heartbeat alone never makes an established member
-leave the cluster. See docs/decisions/0014-duplicate-node-names.md.
+leave the cluster. See docs/design/heartbeats.md#duplicate-names.
 """
 
 from __future__ import annotations

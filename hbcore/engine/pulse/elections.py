@@ -1,4 +1,4 @@
-"""Count the votes for this node in majority mode (docs/decisions/0021-majority-voting.md).
+"""Count the votes for this node in majority mode (docs/design/quorum.md#votes).
 
 A peer's vote counts only if its heartbeat echoes a heartbeat that carried this node's current claim. The vote is dated
 by the send time of the echoed heartbeat, never by its own arrival, so a delay in the network cannot extend a lease. The

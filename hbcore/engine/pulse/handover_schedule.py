@@ -1,4 +1,4 @@
-"""Time a hot restart so that the leases survive it (docs/decisions/0010-hot-restart.md).
+"""Time a hot restart so that the leases survive it (docs/design/processes.md#hot-restart).
 
 A node misses the heartbeats that arrive during its handover. At the normal rate, the wait for the next heartbeat and
 its echo could then use up a lease, so the rate is raised before and after it.

@@ -1,4 +1,4 @@
-"""Track the lease of each owned group, and mirror it in the kernel (docs/internals/safety.md, section 6).
+"""Track the lease of each owned group, and mirror it in the kernel (docs/design/addresses.md#guard).
 
 The guard is a set of nftables rules that block a group's addresses unless its gate is open. A gate is an nftables set
 element that times out with the lease, so the addresses are blocked even if hbcored hangs.

@@ -1,4 +1,4 @@
-"""Order one peer's heartbeats, reject replays and detect restarts (docs/internals/safety.md, section 3).
+"""Order one peer's heartbeats, reject replays and detect restarts (docs/design/heartbeats.md#contact).
 
 A heartbeat that does not echo this node's nonce, or that was seen before, never counts as proof that the peer is alive.
 At most it affects which nonce this node echoes, or is recorded as coming from a second machine with the peer's name.

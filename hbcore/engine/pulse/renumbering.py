@@ -1,4 +1,4 @@
-"""Convert the saved pulse state when the node list changes (docs/decisions/0022-membership-changes.md).
+"""Convert the saved pulse state when the node list changes (docs/design/quorum.md#membership).
 
 Heartbeats and votes identify nodes by their index in the sorted node list, so a hot restart with a different list must
 renumber them. A switch between two-node mode and majority mode is converted here as well. The conversion never extends

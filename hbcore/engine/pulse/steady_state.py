@@ -3,7 +3,7 @@
 On an idle node, waking the daemon for every heartbeat costs more CPU time than everything else. Instead, pulse sends
 `SteadyStateBegan`, which promises that the listed peers and ping targets are being heard on time. As soon as one is
 late or reports a change, `SteadyStateEnded` gives the daemon the timestamps that it would otherwise have had. See
-docs/decisions/0002-process-model.md.
+docs/design/processes.md#supervision.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The nftables guard that enforces address leases, and inspection of the host's own firewall rules.
 
 The guard is a set of nftables tables that make the kernel drop a virtual IP's packets once its lease expires, so a
-frozen node goes silent without any help from hbcored (safety.md 6, docs/decisions/0004). Each guarded address has a
+frozen node goes silent without any help from hbcored (docs/design/addresses.md#guard). Each guarded address has a
 gate, which is open (traffic passes) while the lease is valid, and closed (traffic is dropped) otherwise. The daemon
 installs a closed gate before it adds an address. Pulse opens the gate and keeps renewing the lease.
 

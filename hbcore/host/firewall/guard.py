@@ -81,8 +81,8 @@ class Gate(Struct, frozen=True):
 class Guard:
     """A handle to the guard: the nftables tables that block virtual IPs without a valid lease.
 
-    Calls block only while another process is committing a ruleset; docs/decisions/0004 describes how long that can
-    take. Addresses are passed as strings, and an invalid one raises OSError.
+    Calls block only while another process is committing a ruleset; docs/design/addresses.md#limits describes how long
+    that can take. Addresses are passed as strings, and an invalid one raises OSError.
 
     Attributes:
         error: The name of the errno that explains why the guard is unavailable or the last call failed. A successful
@@ -407,7 +407,8 @@ class Guard:
         """True if another process may have changed any nftables rules since the last call. If so, call `verify`.
 
         A poll takes about 12 us, so it can be frequent. Subscribing to notifications instead would make the kernel
-        build an 8 KiB message for every element that any process loads, before it commits (docs/decisions/0004).
+        build an 8 KiB message for every element that any process loads, before it commits
+        (docs/design/addresses.md#repair).
         """
         try:
             previous, self._generation = self._generation, self._read_generation()

@@ -7,7 +7,7 @@ gated and not open are dropped. The kernel tracks a lease as the timeout of a se
 - The address is listed in the `shared` set, and the `alive` set holds one timeout for all addresses listed there.
 
 Each rule tests "gated" and then "not open", so a gated address is blocked by default. The rules only drop packets and
-never override other tables. Addresses without a gate are unaffected. docs/decisions/0004-kernel-guard.md explains the
+never override other tables. Addresses without a gate are unaffected. docs/design/addresses.md#ruleset explains the
 choice of hooks. There is no I/O here.
 
 Administrators save and load these tables along with their own (`nft list ruleset`, `nft -f`), so nft must be able to

@@ -1,4 +1,4 @@
-"""Find nftables sets and rules that are numerous enough to conflict with the guard (docs/decisions/0004).
+"""Find nftables sets and rules that are numerous enough to conflict with the guard (docs/design/addresses.md#limits).
 
 Neither nft nor `NftSocket` can count them. Both begin again whenever the ruleset changes, and the guard
 can change it 20 times per second. An approximate count is enough here, so such changes are ignored.

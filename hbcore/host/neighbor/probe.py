@@ -1,4 +1,4 @@
-"""Track the requests and replies of one address probe (safety.md 5). `service` does the I/O.
+"""Track the requests and replies of one address probe (docs/design/two-nodes.md#probes). `service` does the I/O.
 
 A reply counts as confirmed only if it answers the unicast request. To tell the replies apart, that request uses a
 different source address than the initial broadcast: 0.0.0.0 for ARP, and a second local address for NDP. If no

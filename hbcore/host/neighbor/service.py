@@ -4,7 +4,8 @@ Packets from this host's own interfaces are ignored. A probe whose requests coul
 it is not mistaken for an unanswered one. Announcements and probe rounds share one `FrameRateLimiter` per interface.
 
 Probes carry the cluster's mark, because a node that has never heard its peer has no other way to distinguish the peer's
-requests from those of clients (docs/decisions/0015). The engine decides which node a MAC address belongs to.
+requests from those of clients (docs/design/two-nodes.md#claims). The engine decides which node a MAC address belongs
+to.
 """
 
 from __future__ import annotations

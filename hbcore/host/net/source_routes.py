@@ -1,7 +1,8 @@
-"""The built-in IPsrcaddr: make an address the source of this host's outgoing connections (docs/decisions/0051).
+"""The built-in IPsrcaddr: make an address the source of this host's outgoing connections.
 
 The kernel deletes a route together with its source address. The host's routes are therefore never changed. Copies with
 the new source, called source routes, are added ahead of them, and only those are lost with the address.
+See docs/design/addresses.md#routes.
 """
 
 from __future__ import annotations

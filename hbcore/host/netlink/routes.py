@@ -1,6 +1,6 @@
-"""Read, add and delete IPv4 routes, and read routing rules, for the built-in IPsrcaddr (docs/decisions/0051).
+"""Read, add and delete IPv4 routes, and read routing rules, for the built-in IPsrcaddr.
 
-All calls block. Pulse imports this module, so it uses only the standard library.
+All calls block. Pulse imports this module, so it uses only the standard library. See docs/design/addresses.md#routes.
 
 References: rtnetlink(7), linux/rtnetlink.h, linux/fib_rules.h.
 """

@@ -1,4 +1,4 @@
-"""Keep the configuration files from other users (docs/decisions/0036).
+"""Keep the configuration files from other users (docs/design/administration.md#secrets).
 
 Any word in them may be a password, so their mode does not depend on their contents.
 """

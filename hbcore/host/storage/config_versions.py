@@ -1,4 +1,4 @@
-"""Store the committed configuration and its history (docs/decisions/0047).
+"""Store the committed configuration and its history (docs/design/configuration.md#versions).
 
 The directory `.versions` next to the configuration holds one file per version, and one for a change in progress. An
 interrupted change is completed by `VersionStore.complete_pending` or by the next change. A file that was edited in the
@@ -76,7 +76,8 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
             version whose edits this node has made. Otherwise 0.
         undo_record: The overrides and placement that it changed (`hbcore.api.undo_id`); "" if it cannot be undone.
-        overrides: Those that must apply as soon as it does, such as the home of an added group (docs/decisions/0061).
+        overrides: Those that must apply as soon as it does, such as the home of an added group
+            (docs/design/configuration.md#ids).
     """
 
     number: int
@@ -227,10 +228,10 @@ class VersionStore:
         return _read_file(self.config_dir / "ha.cf")
 
     def read_accepted_ha_cf(self) -> bytes | None:
-        """Return the ha.cf that was last committed or loaded, whose nodes are the members (docs/decisions/0022).
+        """Return the ha.cf that was last committed or loaded, whose nodes are the members.
 
         The result is None until this node has met a peer. If the record is damaged, the ha.cf of the newest version
-        stands in for it, so that an edited node list still does not take effect.
+        stands in for it, so that an edited node list still does not take effect. See docs/design/quorum.md#membership.
         """
         try:
             return atomic_file.read(self._versions_dir / _ACCEPTED_FILE, FORMAT, bytes, BYTES_MIGRATIONS)

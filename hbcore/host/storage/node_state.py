@@ -2,8 +2,8 @@
 
 STATE/state.json holds the engine's state. STATE/incarnation.json holds pulse's incarnation, a number that increases
 with each start of hbcored. A node without these files boots for the first time. A damaged state is not the same as
-an empty one, because it may have held a stop (docs/decisions/0006). A damaged file is reported to the caller, and
-through the environment to every daemon that this hbcored starts.
+an empty one, because it may have held a stop (docs/design/processes.md#damaged-state). A damaged file is reported to
+the caller, and through the environment to every daemon that this hbcored starts.
 
 `EngineState.to_stored` decides what is stored, including votes, and `hbcore.daemon.state_writer` orders the writes.
 """
@@ -97,8 +97,8 @@ def probe_write(directory: Path) -> None:
 def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedFile | None]:
     """Choose and store the incarnation, the number that identifies this run of hbcored: max(stored + 1, `unix_s`).
 
-    The number should be on disk before the first heartbeat (safety.md 3). If the disk fails or stalls, startup
-    continues; the daemon reports the problem and calls `save_incarnation` as soon as it can.
+    The number should be on disk before the first heartbeat (docs/design/heartbeats.md#contact). If the disk fails or
+    stalls, startup continues; the daemon reports the problem and calls `save_incarnation` as soon as it can.
 
     Returns:
         The incarnation and, if the file was damaged, its quarantine record.

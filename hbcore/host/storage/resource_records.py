@@ -1,4 +1,4 @@
-"""Keep the records of the resources that may be running on this node (docs/decisions/0045).
+"""Keep the records of the resources that may be running on this node (docs/design/resources.md#records).
 
 Each group has one file in the runtime directory. That is a tmpfs, so a write does not wait for a disk, and the files
 end with the processes that they describe. Only root may read them, because a resource's arguments can be passwords.

@@ -27,7 +27,7 @@ from hbcore.lab.machines.switch import SPARE_SUFFIX, LabSwitch
 ECHO_PORT = 7007
 SPARE_INTERFACE = "eth1"
 SIGSTOP_TIMEOUT_S = 1.0  # a process in a system call may not stop until it returns to user space
-CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (safety.md 7)
+CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (docs/design/processes.md#supervision)
 WEB_SERVER_CMDLINE = re.compile(rb"[^\0]*(lighttpd|apache2)(\0|$)|[^\0]*\0-IS\0/usr/sbin/apache2\0")  # or its stand-in
 
 # For each kind of process, a predicate on the NUL-separated command line.

@@ -1,4 +1,7 @@
-"""Structural changes happen one at a time (docs/decisions/0047), with real daemons and a write ledger."""
+"""Structural changes happen one at a time, with real daemons and a write ledger.
+
+See docs/design/configuration.md#changes.
+"""
 
 from __future__ import annotations
 

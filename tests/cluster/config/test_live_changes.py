@@ -1,4 +1,7 @@
-"""Configuration changes take effect in the running processes, and disturb nothing else (decision 49)."""
+"""Configuration changes take effect in the running processes, and disturb nothing else.
+
+See docs/design/configuration.md#loading.
+"""
 
 from __future__ import annotations
 

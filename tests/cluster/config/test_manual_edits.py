@@ -1,4 +1,7 @@
-"""Files that are edited by hand, and histories that diverge (docs/decisions/0047), with real daemons."""
+"""Files that are edited by hand, and histories that diverge, with real daemons.
+
+See docs/design/configuration.md#edited-files.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Changes that take two versions (docs/decisions/0062), with real daemons."""
+"""Changes that take two versions (docs/design/configuration.md#two-versions), with real daemons."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Outages during which the owner of a group is outdated (docs/decisions/0047), with real daemons."""
+"""Outages during which the owner of a group is outdated, with real daemons.
+
+See docs/design/configuration.md#outdated-nodes.
+"""
 
 from __future__ import annotations
 

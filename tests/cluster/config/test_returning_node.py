@@ -1,4 +1,7 @@
-"""A server that has missed a change or an override catches up before it starts anything (docs/decisions/0047)."""
+"""A server that has missed a change or an override catches up before it starts anything.
+
+See docs/design/configuration.md#outdated-nodes.
+"""
 
 from __future__ import annotations
 

@@ -261,7 +261,7 @@ def test_hung_daemon_causes_failover_after_five_seconds(c: Cluster, thawed_after
     service_pids = web_pids(c)
     with assert_no_split_brain(c):
         hung = c.kill("node1", "daemon", "STOP")["at"]
-        time.sleep(3)  # its last liveness signal may already be 1 s old (safety.md 7)
+        time.sleep(3)  # its last liveness signal may already be 1 s old (docs/design/processes.md#supervision)
         assert_nothing_lost(c.report(hung))
         c.wait_served(by="node2", timeout=15)
         report = c.report(hung)

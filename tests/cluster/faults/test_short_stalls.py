@@ -1,6 +1,7 @@
-"""Short faults at default timing cause no fencing, no database restart and no second writer (safety.md 12).
+"""Short faults at default timing cause no fencing, no database restart and no second writer.
 
 After each fault, the tests watch until any fence or takeover would have happened.
+See docs/design/fencing.md#grace-period.
 """
 
 from __future__ import annotations

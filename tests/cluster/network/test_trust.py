@@ -1,4 +1,7 @@
-"""What a witness, or a host that has only authkeys, can do to the other nodes (docs/decisions/0050)."""
+"""What a witness, or a host that has only authkeys, can do to the other nodes.
+
+See docs/design/administration.md#tunnel.
+"""
 
 from __future__ import annotations
 

@@ -107,7 +107,7 @@ def test_restore_defaults_resets_scheduling_and_oom_score() -> None:
 
 
 PRINT_LOCKED_KB = "print([l for l in open('/proc/self/status') if l.startswith('VmLck')][0].split()[1])"
-# After mlockall under a limit, allocations fail (safety.md 7). `lock_memory` must leave the process able to grow.
+# After mlockall under a limit, allocations fail. `lock_memory` must leave the process able to grow.
 ALLOCATE_64_MIB = "x = bytearray(64 << 20); x[::4096] = b'y' * len(x[::4096]); print(len(x))"
 
 

@@ -1,4 +1,4 @@
-"""Model-check the rules that keep DRBD from losing acknowledged writes (safety.md 13).
+"""Model-check the rules that keep DRBD from losing acknowledged writes (docs/design/storage.md#gap-h8).
 
 Two nodes share one DRBD 8.4 volume. The kernel's behavior is modeled here. The decisions are those of
 `hbcore.engine.policy.replication_rules`, and `Replica` tracks what the daemon has read. The model has no time: every

@@ -133,7 +133,7 @@ class _FailFastSearch(Search):
 
 
 def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool, is_timed: bool) -> frozenset[str]:
-    """Return the protection gaps that safety.md permits for a search.
+    """Return the protection gaps that are permitted for a search (docs/design/index.md#protection-gaps).
 
     An exclusive group, with or without an address, never runs twice. It may wait for proof, or be blocked by row S7.
 

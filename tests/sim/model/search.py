@@ -40,8 +40,8 @@ class Finding(Struct):
         verdict: The verdict.
         faults: The number of faults on the path.
         heals: The number of repairs on the path.
-        gap: The protection gap of safety.md 4 that applies, "S7" if that row blocks a takeover, or "" if there is
-            none.
+        gap: The protection gap (docs/design/index.md#protection-gaps) that applies, "S7" if that row blocks a takeover,
+            or "" if there is none.
         path: The events, as (tick, name).
         ticks: The length of the path.
         states: How many states have this finding.
@@ -218,7 +218,8 @@ class Search:
             return f"unserved {gap}"
         for n, other in enumerate((views[1], views[0])):
             may_take_over = not other.powered or (other.frozen and self._gated) or two_way
-            # A node that has booted alone leaves an exclusive group to the operator (`wait_for_all` in safety.md).
+            # A node that has booted alone leaves an exclusive group to the operator (`wait_for_all` in
+            # docs/design/two-nodes.md#proof).
             waits_for_peer = not self._gated and not other.powered and not views[n].has_heard_peer
             if healthy[n] and reach.client[n] and reach.ping[n] and may_take_over and not waits_for_peer:
                 return f"idle {gap}"
@@ -231,7 +232,10 @@ class Search:
         return view.powered and (view.answers_vip or not has_address) and (view.runs_service or self._address_only)
 
     def _find_gap(self, key: int) -> str:
-        """Return the protection gap of safety.md 4 that is open or was open recently, as the simulator would."""
+        """Return the protection gap that is open or was open recently, as the simulator would.
+
+        See docs/design/index.md#protection-gaps.
+        """
         ungated, seen = not self._gated, set()
         for _ in range(GAP_LOOKBACK_TICKS):
             state, _, _ = _unpack(key)

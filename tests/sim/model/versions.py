@@ -1,7 +1,8 @@
-"""An exhaustive search of the version protocol (docs/decisions/0047), with the rules of `hbcore.model.config_sync`.
+"""An exhaustive search of the version protocol, with the rules of `hbcore.model.config_sync`.
 
 Any enabled step may happen next, or never. That covers partitions, crashes, and a client that dies between two commits.
 A node's commit is atomic; tests/integration/host/storage/test_config_versions.py interrupts its writes.
+See docs/design/configuration.md#versions.
 
 Contents are sets of changes, as bit masks. An operator adds a change, or deliberately gives some up, by an undo, by
 copying files over others, or with --force. The search checks that:

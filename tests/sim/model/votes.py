@@ -1,4 +1,4 @@
-"""Model-check the voting rules of decision 0021 with one voter and one node that requests a group.
+"""Model-check the voting rules of docs/design/quorum.md#votes with one voter and one node that requests a group.
 
 Any two majorities share a voter. A cluster of any size therefore never has two owners, provided that no voter grants
 its vote to another node while the first one still counts it. A breadth-first search checks this property. Messages can

@@ -112,7 +112,10 @@ def _repair_later(world: SimWorld, rng: RandomStream, repair: Callable[[], None]
 
 
 def has_protection_gaps(config: ClusterConfig) -> bool:
-    """True for a pair without fencing, in which a partition or a stall can let a group run twice (safety.md 4)."""
+    """True for a pair without fencing, in which a partition or a stall can let a group run twice.
+
+    See docs/design/index.md#protection-gaps.
+    """
     return not config.fencing and not config.uses_majority
 
 

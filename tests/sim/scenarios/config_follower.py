@@ -1,6 +1,7 @@
-"""One machine's shared files and version store, and the part of its daemon that follows them (docs/decisions/0047).
+"""One machine's shared files and version store, and the part of its daemon that follows them.
 
 This replaces the I/O of `hbcore.daemon.config_follower`. The rules are those of `hbcore.model.config_sync`.
+See docs/design/configuration.md#versions.
 """
 
 from __future__ import annotations

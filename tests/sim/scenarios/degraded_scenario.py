@@ -108,7 +108,10 @@ def _until_repair(kind: str, detail: str = "") -> Action:
 
 
 def _partition(machine: SimMachine, rng: RandomStream) -> None:
-    """Separate the nodes. ARP still passes if a group has no other protection (safety.md 4, gap H2)."""
+    """Separate the nodes. ARP still passes if a group has no other protection.
+
+    See docs/design/index.md#protection-gaps, gap H2.
+    """
     config = machine.config
     is_protected = config.uses_majority or config.fences_all_groups or all(group.exclusive for group in config.groups)
     actions.inject(machine, "pair" if is_protected else "all-heartbeats", UNTIL_REPAIR_NS)

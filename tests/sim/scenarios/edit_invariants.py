@@ -1,12 +1,14 @@
-"""Check the invariants of configuration changes (docs/decisions/0047 and 0048).
+"""Check the invariants of configuration changes (docs/design/configuration.md).
 
 S1  A service runs at most once, whatever its group and parameters, unless every copy is in a non-exclusive group.
 L5  No node keeps committing the same files.
 C1  No node drops a change that it has committed, unless an operator has given it up.
 C2  A node that has booted with a manual edit of an exclusive group does not start the old definition, unless
-    another node has run all of it since, under the same version (rule 10).
-C3  A node does not start a group whose resources are changed by a version that awaits a hot restart (rule 4).
-C4  No command changes resources while a server runs one that an earlier version has removed (0047, "Changes").
+    another node has run all of it since, under the same version (docs/design/configuration.md#edited-files).
+C3  A node does not start a group whose resources are changed by a version that awaits a hot restart
+    (docs/design/configuration.md#outdated-nodes).
+C4  No command changes resources while a server runs one that an earlier version has removed
+    (docs/design/configuration.md#changes).
 """
 
 from __future__ import annotations

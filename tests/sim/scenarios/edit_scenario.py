@@ -495,8 +495,9 @@ class EditScenario:
     def settle(self) -> bool:
         """Repair everything, answer the alarms about edits and divergence, and return whether the cluster converges.
 
-        The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
-        It is extended by the time for which an agent still hangs, which a repair does not end before its timeout.
+        The time limit is suspended while a target waits out a fence whose result is unknown
+        (docs/design/fencing.md#attempts). It is extended by the time for which an agent still hangs, which a repair
+        does not end before its timeout.
         """
         world = self.world
         waited_s = 0

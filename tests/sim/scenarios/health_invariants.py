@@ -32,7 +32,7 @@ class UnhealthyOwnerWatch:
     """A check that no group stays on an unhealthy node if a healthy one is eligible, or with `all_fail: stop`.
 
     A new engine has no check results, so the time limit starts again when either node restarts or reloads
-    (docs/decisions/0033).
+    (docs/design/placement.md#health).
     """
 
     def __init__(self, world: SimWorld, report: Callable[[str, str, str], None]) -> None:
@@ -98,6 +98,9 @@ def _list_candidates(owner: SimMachine, group: GroupDef) -> list[str]:
 
 
 def _limit_ns(owner: SimMachine, group: GroupDef) -> int:
-    """Return the time to detect a change, and to rule out that every node shares it (docs/decisions/0033)."""
+    """Return the time to detect a change, and to rule out that every node shares it.
+
+    See docs/design/placement.md#health.
+    """
     checks_ns = max(check.interval_ns * (max(check.rise, check.fall) + 1) + check.timeout_ns for check in group.checks)
     return checks_ns + owner.lease.lease_ns + MARGIN_NS

@@ -278,7 +278,7 @@ def _needs_confirmation(victim: SimMachine) -> bool:
     """True if the node is silent, and its peers have no way to prove that it has stopped.
 
     A peer that has not heard it since its own start cannot know whether its watchdog is armed, and in a pair may not
-    fence it (safety.md 11).
+    fence it (docs/design/fencing.md#causes).
     """
     config = victim.config
     has_path = victim.world.network.has_heartbeat_path

@@ -113,7 +113,7 @@ class ResourceExclusionChecker(MajorityChecker):
         """Also check M1: no node starts or stops the database while its administrator has it in maintenance.
 
         A node whose disk was restored cannot know of the maintenance until it hears a peer. Until then it may stop the
-        database, but not start it (safety.md 14).
+        database, but not start it (docs/design/placement.md#maintenance).
         """
         super().on_step(machine, engine, effects)
         records = (effect.record for effect in effects if type(effect) is WriteRecord)
@@ -409,7 +409,7 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
         machine.kernel.stored = snapshot
         scenario.checker.rolled_back |= {machine.name}
         if len(scenario.checker.rolled_back) == len(scenario.world.machines):
-            scenario.checker.in_maintenance = ()  # no disk may have it anymore (safety.md 14)
+            scenario.checker.in_maintenance = ()  # no disk may have it anymore (docs/design/placement.md#maintenance)
         machine.boot()
 
     scenario.world.schedule(rng.duration_ns(1_000, 8_000), restore)
@@ -685,7 +685,8 @@ def _settle(scenario: LifecycleScenario) -> bool:
     A failed stop must be cleared, an operator's stop ended, and an edit repeated if a snapshot has erased its only
     copy. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts
-    nothing for the device's timeout (safety.md 12, rule 6). It is also suspended until a stray copy has been probed.
+    nothing for the device's timeout (docs/design/fencing.md#attempts). It is also suspended until a stray copy has been
+    probed.
     """
     world, waited_s = scenario.world, 0
     fence_timeout_s = max(device.timeout_ns for device in scenario.desired_config.fencing) // SECOND

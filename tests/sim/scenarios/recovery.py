@@ -189,7 +189,10 @@ def fence_answering_node(machine: SimMachine) -> None:
 
 
 def end_damping(machine: SimMachine) -> None:
-    """Clean up the flapping groups that must leave the machine for a dependent's fault (docs/decisions/0054)."""
+    """Clean up the flapping groups that must leave the machine for a dependent's fault.
+
+    See docs/design/placement.md#influence.
+    """
     if machine.engine is None:
         return
     state = machine.engine.state
@@ -274,8 +277,9 @@ def _damps_fencing(machine: SimMachine) -> bool:
 def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
     """Run until the condition, which is called once a second, has held for `STABLE_S`. A timeout violates L1.
 
-    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6), and
-    while a node that was fenced for a failure must not fence its successor for the same one.
+    The time limit is suspended while a target waits out a fence whose result is unknown
+    (docs/design/fencing.md#attempts), and while a node that was fenced for a failure must not fence its successor for
+    the same one.
     """
     resources = (resource for group in world.config.groups for resource in group.resources)
     suspended_ns = longest_fence_attempt_ns(world.config) + max(

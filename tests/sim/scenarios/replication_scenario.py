@@ -295,7 +295,7 @@ def _can_recover_alone(checker: ActivityChecker, volume: SimVolume) -> bool:
     """True if the volume must be served despite the lasting fault, because a replica is known to be current.
 
     An hbcored that has not heard its peer since it started cannot know that the peer is protected. It promotes a
-    replica only if the metadata excludes the peer (safety.md 13).
+    replica only if the metadata excludes the peer (docs/design/storage.md#gap-h8).
     """
     current = (replica for replica in volume.replicas if replica.state.disk is DiskState.UP_TO_DATE)
     return (
@@ -315,7 +315,7 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
     """Run until the volumes that `must_write` selects are written to (D5) and the cluster is at rest (D6).
 
     The time limit is suspended while a node waits for the result of a fence whose fencer is off, but no longer than
-    the announcement of that fence lasts (safety.md 12, rule 6).
+    the announcement of that fence lasts (docs/design/fencing.md#attempts).
     """
     checker.active_ns, waited_s = world.now, 0
     expiry_ns = longest_fence_attempt_ns(world.config)
@@ -338,7 +338,10 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
 
 
 def _confirm_unseen_peer_off(world: SimWorld) -> None:
-    """Give the confirmation that a node of a pair needs if it has booted without its peer (decision 3, point 44)."""
+    """Give the confirmation that a node of a pair needs if it has booted without its peer.
+
+    See docs/design/two-nodes.md#proof.
+    """
     for machine in world.machines:
         if machine.engine is not None and machine.engine.state.has_started_alone:
             (peer,) = machine.peers

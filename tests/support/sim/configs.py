@@ -93,7 +93,10 @@ def with_storage_fencing(config: ClusterConfig, *covered: str) -> ClusterConfig:
 
 
 def longest_fence_attempt_ns(config: ClusterConfig) -> int:
-    """Return how long a node may have to wait for the result of a fence whose fencer is lost (safety.md 12, rule 6)."""
+    """Return how long a node may have to wait for the result of a fence whose fencer is lost.
+
+    See docs/design/fencing.md#attempts.
+    """
     return max(compute_attempt_limit_ns(config, node, config.timing.fence_delay_ns) for node in config.nodes)
 
 

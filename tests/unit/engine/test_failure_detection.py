@@ -1,6 +1,7 @@
-"""Failure detection by `PeerView`, `ConnectivityCheck` and `AddressProbe` (safety.md 1, 4 and 5).
+"""Failure detection by `PeerView`, `ConnectivityCheck` and `AddressProbe`.
 
 Each class is tested in isolation: the tests feed it timed observations and check the state that it derives.
+See docs/design/heartbeats.md#contact and docs/design/two-nodes.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The grace period, fencing causes, damping and failure expiry, on every topology (safety.md 11 and 12).
+"""The grace period, fencing causes, damping and failure expiry, on every topology (docs/design/fencing.md).
 
 The real engine and pulse run in the simulator. The tests judge by the services and the power of the simulated hosts,
 and watch past the longest takeover delay.

@@ -1,4 +1,4 @@
-"""A starting node that hears authentic heartbeats of another wire version (safety.md 3)."""
+"""A starting node that hears authentic heartbeats of another wire version (docs/design/heartbeats.md#versions)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A node loses its own address, as under systemd-networkd when the carrier goes (docs/decisions/0032)."""
+"""A node loses its own address, as under systemd-networkd when the carrier goes.
+
+See docs/design/fencing.md#grace-period.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The watchdog of a pair ends a hang, and resets a node for nothing else (safety.md 11, rule 8)."""
+"""The watchdog of a pair ends a hang, and resets a node for nothing else (docs/design/fencing.md#watchdog)."""
 
 from __future__ import annotations
 

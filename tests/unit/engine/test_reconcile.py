@@ -1,4 +1,4 @@
-"""Edits of running groups on every topology (docs/decisions/0047 and 0048).
+"""Edits of running groups on every topology (docs/design/configuration.md#reconciling).
 
 The real engine and pulse run in the simulator. The tests judge by the agents' operations and by what runs on the hosts.
 """
@@ -696,7 +696,7 @@ def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> No
     assert cluster.first.kernel.addresses == set()
 
 
-# -- IDs (docs/decisions/0061) -----------------------------------------------------------------------------------------
+# -- IDs (docs/design/configuration.md#ids) ----------------------------------------------------------------------------
 
 
 def commit_named(

@@ -1,4 +1,7 @@
-"""A new daemon keeps the ownership and what the node knew about its peers, and extends nothing (decision 10)."""
+"""A new daemon keeps the ownership and what the node knew about its peers, and extends nothing.
+
+See docs/design/processes.md#hot-restart.
+"""
 
 from __future__ import annotations
 

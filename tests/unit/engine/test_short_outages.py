@@ -1,4 +1,7 @@
-"""Short network outages and stalls in a simulated cluster that has setup's configuration (docs/decisions/0032)."""
+"""Short network outages and stalls in a simulated cluster that has setup's configuration.
+
+See docs/design/addresses.md#suspension.
+"""
 
 from __future__ import annotations
 

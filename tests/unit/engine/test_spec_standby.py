@@ -164,7 +164,10 @@ def test_e9_source_takes_over_if_the_target_dies_during_a_scoped_move(moment: st
 
 @pytest.mark.parametrize("moment", MOVE_STAGES_S)
 def test_e9_nothing_runs_until_online_if_the_target_dies_during_a_full_standby(moment: str) -> None:
-    """Unlike in heartbeat, standby lasts until `online` (safety.md 4). It is reported as the reason."""
+    """Unlike in heartbeat, standby lasts until `online`. It is reported as the reason.
+
+    See docs/design/placement.md#moves.
+    """
     sim = power_off_during_move(1, moment)
     sim.run(10)
     engine = sim.nodes[0].engine

@@ -1,4 +1,7 @@
-"""Edits that move a DRBD resource to another group, or change a fence device that is in use (decisions 48 and 49)."""
+"""Edits that move a DRBD resource to another group, or change a fence device that is in use.
+
+See docs/design/configuration.md#reconciling and docs/design/configuration.md#loading.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The IDs of groups, and the edits that are refused for their sake (docs/decisions/0061)."""
+"""The IDs of groups, and the edits that are refused for their sake (docs/design/configuration.md#ids)."""
 
 from __future__ import annotations
 

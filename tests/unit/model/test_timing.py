@@ -1,6 +1,6 @@
 """Test that, for every accepted timing, the owner's gate closes before a peer may presume the owner dead.
 
-This is the guarantee of docs/decisions/0005-timing.md.
+This is the guarantee of docs/design/heartbeats.md#timing.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from hbcore.model.timing import (
 
 HOUR = 3600 * SECOND
 PPM = 1_000_000
-DRIFT_PPM = 500  # per clock (safety.md 1)
+DRIFT_PPM = 500  # per clock (docs/design/heartbeats.md#timing)
 
 DEADTIMES = st.one_of(
     st.integers(10 * MS, SECOND), st.integers(SECOND, 60 * SECOND), st.integers(60 * SECOND, HOUR), st.just(HOUR)
@@ -42,11 +42,11 @@ def lease_or_discard(pair: tuple[int, int], base: Timing = STANDARD) -> LeaseTim
 
 
 def latest_gate_close_ns(until_ns: int, lease: LeaseTiming) -> int:
-    """Return the latest time at which the gate can be open for a lease that ends at `until_ns` (safety.md 6).
+    """Return the latest time at which the gate can be open for a lease that ends at `until_ns`.
 
     The lease is read after the renewal token is added, and the kernel rejects the renewal once the token is older than
     its lifetime W. A renewal therefore takes effect at most W late, with the time that remained when the lease was
-    read. The slack covers the kernel's granularity of one jiffy.
+    read. The slack covers the kernel's granularity of one jiffy. See docs/design/addresses.md#renewal.
     """
     return until_ns + lease.token_ns
 

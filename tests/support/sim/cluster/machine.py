@@ -257,7 +257,7 @@ class SimMachine:
         self._discard_daemon()
 
     def hot_restart(self, config: ClusterConfig) -> str:
-        """Load a new configuration by replacing hbcored with a successor (docs/decisions/0010).
+        """Load a new configuration by replacing hbcored with a successor (docs/design/processes.md#hot-restart).
 
         Returns:
             The code of the refusal, or "" if the restart has begun.
@@ -341,7 +341,8 @@ class SimMachine:
     def daemon_grace_expired(self) -> bool:
         """True if the daemon has been dead for longer than DAEMON_GRACE_NS, so pulse no longer reports it as alive.
 
-        By then, pulse has given up the node's groups and deliberately stopped sending heartbeats (safety.md 7).
+        By then, pulse has given up the node's groups and deliberately stopped sending heartbeats
+        (docs/design/processes.md#supervision).
         """
         return self.daemon is None and self._daemon_died_ns > 0 and self.now - self._daemon_died_ns > DAEMON_GRACE_NS
 

@@ -1,8 +1,8 @@
 """Check invariant A: an address answers on at most one node, whichever groups and versions have put it there.
 
-A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one. For a non-exclusive
-group, forced quorum on one of the two nodes counts as such a gap (docs/reference/quorum.md). An exclusive group of a
-pair has no gaps, unless it has `unfenced_disk: accept`.
+A duplicate is excused if it begins during a protection gap (docs/design/index.md#protection-gaps) or shortly after one.
+For a non-exclusive group, forced quorum on one of the two nodes counts as such a gap (docs/reference/quorum.md). An
+exclusive group of a pair has no gaps, unless it has `unfenced_disk: accept`.
 """
 
 from __future__ import annotations

@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 
 def outlasts_wait_of_peers(owner: SimMachine, lease_ns: int) -> bool:
-    """True if enough peers for a takeover would wait less than `lease_ns` for the owner (docs/decisions/0040)."""
+    """True if enough peers for a takeover would wait less than `lease_ns` for the owner.
+
+    See docs/design/configuration.md#timing.
+    """
     impatient = sum(_waits_less(peer, owner, lease_ns) for peer in owner.peers)
     return impatient > (len(owner.config.nodes) // 2 if owner.config.uses_majority else 0)
 

@@ -29,9 +29,9 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
 
 `HealthObserver` adds R1 and R2: the status shows real obstacles, and advises no refused command (see `explanations`).
 
-Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
-after. None excuses one for an exclusive group, unless it has `unfenced_disk: accept`. The decision table's rows have
-similar names (S3, S5, S8), but are unrelated.
+Only a protection gap (docs/design/index.md#protection-gaps) excuses a second owner, and only while its conditions
+really hold or shortly after. None excuses one for an exclusive group, unless it has `unfenced_disk: accept`. The
+decision table's rows have similar names (S3, S5, S8), but are unrelated.
 """
 
 from __future__ import annotations
@@ -73,7 +73,10 @@ CLAIM_ROWS = frozenset({"S3", "S5", "S8", "F1"})
 
 
 class Violation(Struct, frozen=True):
-    """A violated invariant. `gap` is the protection gap from safety.md 4 that explains it, or ""."""
+    """A violated invariant. `gap` is the protection gap that explains it, or "".
+
+    See docs/design/index.md#protection-gaps.
+    """
 
     at_ns: int
     invariant: str
@@ -525,7 +528,10 @@ class InvariantChecker:
 
 
 def _stops_in_time(machine: SimMachine, group: GroupDef) -> bool:
-    """True if the machine, once isolated, stops the group before its peer takes over (safety.md 12)."""
+    """True if the machine, once isolated, stops the group before its peer takes over.
+
+    See docs/design/two-nodes.md#proof.
+    """
     agents = [agent for (name, _), agent in machine.agents.items() if name == group.name]
     return (
         group.exclusive  # the peer does not wait for a non-exclusive group

@@ -1,4 +1,4 @@
-"""Check invariant F: every automatic fence and every watchdog reset has a cause (safety.md 11).
+"""Check invariant F: every automatic fence and every watchdog reset has a cause (docs/design/fencing.md).
 
 The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to run.
 In a pair, a host that answers is not fenced for silence alone.
@@ -79,7 +79,7 @@ class FenceChecker:
         """Describe the peer's turn if that began less than a fence delay before the fencer's; otherwise return "".
 
         Only the `off` commands are observable. One may come at the end of its turn, and the nodes have lost contact up
-        to a heartbeat interval apart (safety.md 11, rule 4).
+        to a heartbeat interval apart (docs/design/fencing.md#turns).
         """
         peer = fencer.peers[0]
         if fencer.config.uses_majority or peer not in self._turns_ns:

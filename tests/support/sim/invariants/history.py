@@ -243,5 +243,8 @@ class WorldHistory:
         return self.world.now - contact_ns >= batches * (SECOND + 2 * source.lease.keepalive_ns)
 
     def has_unresolved_fence(self, target: SimMachine | None = None) -> bool:
-        """True if `target`, or any node, may still await the result of its own fencing (safety.md 12, rule 6)."""
+        """True if `target`, or any node, may still await the result of its own fencing.
+
+        See docs/design/fencing.md#attempts.
+        """
         return any(fence.target.powered and target in (None, fence.target) for fence in self._fences)

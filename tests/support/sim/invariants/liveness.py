@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
     from tests.support.sim.cluster.world import SimWorld
 
-MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
+MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (docs/design/fencing.md#turns)
 
 
 class _Wait(Struct):
@@ -89,10 +89,11 @@ class LivenessChecker:
         return group.is_gated and network.has_ping_node and not network.is_on_lan(peer.index) and can_release
 
     def _must_await_peer(self, machine: SimMachine, group: GroupDef) -> bool:
-        """True if this machine of a pair needs a confirmation that its peer is off (docs/decisions/0003, point 44)."""
+        """True if this machine of a pair needs a confirmation that its peer is off (docs/design/two-nodes.md#proof)."""
         if self._history.nodes[machine].met.issuperset(machine.config.peers_of(machine.name)):
             return False
-        if self._world.network.arp_table:  # only a confirmation overrules the replies (docs/decisions/0052)
+        if self._world.network.arp_table:
+            # Only a confirmation overrules the replies (docs/design/two-nodes.md#untrusted-arp).
             return True
         return not group.is_gated and (group.exclusive or not machine.kernel.stored.peer_base_ips)
 
@@ -108,7 +109,7 @@ class LivenessChecker:
         if any(self._may_obstruct(machine, config, group) for machine in live):
             return []
         if any(are_siblings(first.config.version, second.config.version) for first, second in combinations(live, 2)):
-            return []  # diverged histories need an operator (docs/decisions/0047, rule 3)
+            return []  # diverged histories need an operator (docs/design/configuration.md#versions)
         voters = [one for one in live if any(known.name == group.name for known in one.config.groups)]
         if config.uses_majority and 2 * len(voters) <= len(members):
             return []  # known-defects.md: a node cannot vote for a group that its version lacks
@@ -211,7 +212,7 @@ def decision_limit_ns(config: ClusterConfig) -> int:
 
 
 def _takeover_wait_ns(config: ClusterConfig) -> int:
-    """Return the longest time for which the configuration makes a takeover wait (safety.md 11 and 12)."""
+    """Return the longest time for which the configuration makes a takeover wait (docs/design/fencing.md)."""
     timing = config.timing
     lease = compute_lease_timing(timing)
     # A suspended owner may hold on for the grace period. The limit's margins cover the default one.
@@ -261,7 +262,8 @@ def _has_left(machine: SimMachine) -> bool:
 
 def _is_connected(machine: SimMachine) -> bool:
     network = machine.world.network
-    if network.ping_down and machine.config.uses_majority:  # quorum proves connectivity (safety.md 12, rule 2)
+    if network.ping_down and machine.config.uses_majority:
+        # Quorum proves connectivity (docs/design/fencing.md#grace-period).
         return network.is_on_lan(machine.index)
     return network.can_ping(machine.index) if network.has_ping_node else network.is_on_lan(machine.index)
 

@@ -2,7 +2,7 @@
 
 Ownership must reach the disk before a start or an announced release, the kernel must block an address once its lease
 has ended, and a node must listen for a full deadtime before it declares its peer lost. These checks are part of the
-invariants S1, S2, S6, L1, L3 and G, which `checker` lists; G covers the guard (safety.md 6).
+invariants S1, S2, S6, L1, L3 and G, which `checker` lists; G covers the guard (docs/design/addresses.md#guard).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from tests.support.sim.cluster.world import SimWorld
     from tests.support.sim.invariants.checker import OwnerOverlap
 
-GUARD_REBUILD_LIMIT_NS = 100 * MS  # safety.md 6
+GUARD_REBUILD_LIMIT_NS = 100 * MS  # docs/design/addresses.md#repair
 MAX_UNSERVED_NS = 3 * SECOND  # how long a group that is reported as running may be unreachable for clients
 # Extra time for a group without an address, whose failure only the periodic monitor detects.
 MONITOR_DETECTION_NS = DEFAULT_RESOURCE_POLICY.monitor_ns + DEFAULT_RESOURCE_POLICY.status_ns
@@ -44,7 +44,7 @@ class OrderingChecker:
         self._reported: dict[NodeGroupKey, OwnershipRecord] = {}
         self._unserved_since_ns: dict[NodeGroupKey, int] = {}
 
-    # -- Disk writes come first, for up to 200 ms (safety.md 8) --------------------------------------------------------
+    # -- Disk writes come first, for up to 200 ms (docs/design/processes.md#disk-failures) -----------------------------
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:

@@ -1,4 +1,4 @@
-"""Check invariant O: a service starts after its predecessors, and with a record (docs/decisions/0045).
+"""Check invariant O: a service starts after its predecessors, and with a record (docs/design/resources.md#starts).
 
 The check uses what really runs on the machine, not what the engine believes. A predecessor may have died unnoticed, so
 its absence counts only if the cluster has stopped it or, in random runs, has begun a monitor since its death.
@@ -6,7 +6,7 @@ its absence counts only if the cluster has stopped it or, in random runs, has be
 A group that is reported as stopped may start on a peer. It must therefore have no resource that may be running.
 
 No service stops under an ordered dependent that the cluster has started, and no such dependent starts after that stop
-(docs/decisions/0057). Only a primary without storage may proceed if the dependent cannot be stopped.
+(docs/design/placement.md#dependents). Only a primary without storage may proceed if the dependent cannot be stopped.
 """
 
 from __future__ import annotations

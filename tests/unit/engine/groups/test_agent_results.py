@@ -1,4 +1,4 @@
-"""Imperfect agents, stray copies and the start order on every topology (docs/decisions/0045).
+"""Imperfect agents, stray copies and the start order on every topology (docs/design/resources.md).
 
 The real engine and pulse run in the simulator. The tests judge by what runs on the hosts, by fencing and by health.
 """

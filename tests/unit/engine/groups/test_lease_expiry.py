@@ -1,6 +1,7 @@
-"""Lease expiry, and groups that pulse released in the daemon's absence (safety.md 4 and 7).
+"""Lease expiry, and groups that pulse released in the daemon's absence.
 
 The tests feed events to one engine with a scripted peer, and check the group's phase, operations and log events.
+See docs/design/addresses.md#suspension and docs/design/processes.md#supervision.
 """
 
 from __future__ import annotations

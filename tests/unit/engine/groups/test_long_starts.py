@@ -1,6 +1,7 @@
-"""A database that needs minutes to start, in its start operation or until its check passes (docs/decisions/0058).
+"""A database that needs minutes to start, in its start operation or until its check passes.
 
 The real engine and pulse run in the simulator. The tests judge by what runs on the hosts, by fencing and by alarms.
+See docs/design/resources.md#long-starts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Ownership in two-node mode: epochs, releases, claims and handovers (safety.md 2 and 4).
+"""Ownership in two-node mode: epochs, releases, claims and handovers (docs/design/two-nodes.md).
 
 The tests feed events to one engine with a scripted peer, and check its ownership state, reports and operations.
 """

@@ -1,4 +1,7 @@
-"""Routes return with their address, without a failure or a restart of later resources (docs/decisions/0051)."""
+"""Routes return with their address, without a failure or a restart of later resources.
+
+See docs/design/addresses.md#routes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Structural changes happen one at a time (docs/decisions/0047), on a simulated cluster whose owner is node1."""
+"""Structural changes happen one at a time, on a simulated cluster whose owner is node1.
+
+See docs/design/configuration.md#changes.
+"""
 
 from __future__ import annotations
 

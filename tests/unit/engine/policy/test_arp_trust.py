@@ -1,4 +1,7 @@
-"""A simulated network that answers ARP for node1 and its virtual IP, even while it is off (safety.md 5, rule 6)."""
+"""A simulated network that answers ARP for node1 and its virtual IP, even while it is off.
+
+See docs/design/two-nodes.md#untrusted-arp.
+"""
 
 from __future__ import annotations
 

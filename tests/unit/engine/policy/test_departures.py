@@ -1,4 +1,7 @@
-"""A server that has left cleanly is neither fenced nor awaited (docs/decisions/0021 and 0047), in the simulator."""
+"""A server that has left cleanly is neither fenced nor awaited, in the simulator.
+
+See docs/design/quorum.md#exclusive-groups and docs/design/configuration.md#changes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""An attempt to fence a node: its announcement, its cancellation and what its result proves (safety.md 11)."""
+"""An attempt to fence a node: its announcement, its cancellation and what its result proves.
+
+See docs/design/fencing.md#attempts.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""For which groups a node fences a peer, and when it spares it (safety.md 11).
+"""For which groups a node fences a peer, and when it spares it (docs/design/fencing.md#causes).
 
 Unless stated otherwise, node1 runs the database and node2 is under test.
 """

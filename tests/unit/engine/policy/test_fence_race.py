@@ -1,4 +1,4 @@
-"""Whether a node of a pair fences the other, and in which turn (safety.md 11, rule 4).
+"""Whether a node of a pair fences the other, and in which turn (docs/design/fencing.md#turns).
 
 The devices fail, so that both nodes get their turns. Unless stated otherwise, node1 runs the database.
 """

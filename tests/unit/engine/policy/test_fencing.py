@@ -1,4 +1,4 @@
-"""Fencing: when a node is powered off, and by which peer (safety.md 11).
+"""Fencing: when a node is powered off, and by which peer (docs/design/fencing.md).
 
 The real engine runs in the simulator. The tests check the owners, the hosts' power and the number of fence actions.
 """

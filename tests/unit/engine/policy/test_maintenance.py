@@ -1,4 +1,7 @@
-"""Maintenance mode on every topology (safety.md 14), judged by what runs on the simulated hosts."""
+"""Maintenance mode on every topology, judged by what runs on the simulated hosts.
+
+See docs/design/placement.md#maintenance.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Majority voting (docs/decisions/0021) with three or more nodes.
+"""Majority voting (docs/design/quorum.md#votes) with three or more nodes.
 
 The real engine and pulse core run in the simulator, and the tests check owners, votes and downtime. The tests of vote
 counting call `Elections` directly.

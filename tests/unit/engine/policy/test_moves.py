@@ -1,4 +1,7 @@
-"""A move takes two versions (docs/decisions/0062). The real engine and pulse run in the simulator."""
+"""A move takes two versions. The real engine and pulse run in the simulator.
+
+See docs/design/configuration.md#two-versions.
+"""
 
 from __future__ import annotations
 

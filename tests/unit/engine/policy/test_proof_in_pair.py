@@ -1,4 +1,7 @@
-"""A pair starts an exclusive group only with proof that its lost owner has stopped it (safety.md 12, rule 3)."""
+"""A pair starts an exclusive group only with proof that its lost owner has stopped it.
+
+See docs/design/two-nodes.md#proof.
+"""
 
 from __future__ import annotations
 

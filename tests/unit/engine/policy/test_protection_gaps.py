@@ -1,6 +1,6 @@
-"""Diagnostics in two-node mode: protection gaps (safety.md 4), link states, and why a group is not running.
+"""Diagnostics in two-node mode: protection gaps, link states, and why a group is not running.
 
-The tests check the codes that two simulated nodes report.
+The tests check the codes that two simulated nodes report. See docs/design/index.md#protection-gaps.
 """
 
 from __future__ import annotations

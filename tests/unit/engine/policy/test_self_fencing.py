@@ -1,4 +1,7 @@
-"""When the watchdog resets a node on which a stop has failed, because no device can fence it (safety.md 11)."""
+"""When the watchdog resets a node on which a stop has failed, because no device can fence it.
+
+See docs/design/fencing.md#watchdog.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""For which groups a lockout from the shared disks is a proof (safety.md 11), in a pair and with a majority."""
+"""For which groups a lockout from the shared disks is a proof, in a pair and with a majority.
+
+See docs/design/fencing.md#lockout.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The two-node policy's rules beyond the decision table: partial faults, restarts and claims (safety.md 4).
+"""The two-node policy's rules beyond the decision table: partial faults, restarts and claims.
 
 The tests feed events to one engine with a scripted peer. Most compare the situation for which a rule exists with those
-that differ from it in one respect.
+that differ from it in one respect. See docs/design/two-nodes.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The two-node decision table (safety.md 4).
+"""The two-node decision table (docs/design/two-nodes.md#table).
 
 Each row has an input that selects it, the rows are in the documented order, and Hypothesis checks safety properties for
 arbitrary inputs.

@@ -1,6 +1,7 @@
-"""When one node casts, keeps and withdraws its vote, and when it relies on those of its peers (docs/decisions/0021).
+"""When one node casts, keeps and withdraws its vote, and when it relies on those of its peers.
 
 The peers are scripted, so that each rule can be shown alone. test_majority.py has the scenarios for whole clusters.
+See docs/design/quorum.md#votes.
 """
 
 from __future__ import annotations

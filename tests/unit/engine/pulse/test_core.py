@@ -810,7 +810,7 @@ def test_no_heartbeat_is_sent_before_the_daemons_first_report() -> None:
 
 @pytest.mark.rule("S5")
 def test_lease_timing_fits_within_the_deadtime() -> None:
-    """The inequality is that of safety.md 1."""
+    """The inequality is that of docs/design/heartbeats.md#timing."""
     standard = compute_lease_timing(Timing())
     assert (standard.lease_ns, standard.claim_ns) == (300 * MS, 200 * MS)
     for keepalive_ms, deadtime_ms in ((100, 500), (1000, 30_000), (2000, 5000), (200, 1000)):

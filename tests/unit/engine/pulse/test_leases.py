@@ -1,4 +1,4 @@
-"""Pulse's lease table and the renewal of gates (safety.md 6).
+"""Pulse's lease table and the renewal of gates (docs/design/addresses.md#guard).
 
 The tests play the kernel's part step by step, and check the effects and deadlines that result.
 """
