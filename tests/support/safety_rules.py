@@ -2,7 +2,7 @@
 
 A test declares its rules with `@pytest.mark.rule(...)`, and a story or scenario with a `# Guards: ...` line. A rule is
 a row of the two-node decision table (O1, S5, F1), a rule for DRBD (R1 to R8), another label in docs/design
-(0003.40), or one of these topics: boot, claim, disk, guard, heal, heartbeats, lease, order, probe, processes, takeover,
+(P40), or one of these topics: boot, claim, disk, guard, heal, heartbeats, lease, order, probe, processes, takeover,
 token.
 
 `pytest --rules` lists each rule with the number of its tests and the name of one, and fails if a rule has no test in

@@ -1,6 +1,6 @@
 # Both service NICs fail, which suspends the connectivity check. Only the peer's NIC recovers, so the owner must hand
 # the group over.
-# Guards: 0003.2
+# Guards: P2
 cluster non-exclusive
 links eth1
 10.0 interface node2 eth0 silent for 5

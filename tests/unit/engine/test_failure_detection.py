@@ -164,7 +164,7 @@ def test_connectivity_is_steady_after_a_deadtime_without_a_gap() -> None:
     assert not check.is_steady(START + 2600 * MS), "there was a gap"
 
 
-@pytest.mark.rule("0003.2", "takeover")
+@pytest.mark.rule("P2", "takeover")
 def test_check_is_suspended_after_a_deadtime_of_failure_on_both_nodes_until_a_reply() -> None:
     check = ConnectivityCheck("gw", LEASE, 0)
     check.record_reply(START, START + MS)

@@ -275,7 +275,7 @@ def test_neighbor_reply_is_lease_evidence_from_the_probe_send_time() -> None:
     assert next_evidence(node) == [("neighbour", 100 * MS)]
 
 
-@pytest.mark.rule("0003.40")
+@pytest.mark.rule("P40")
 @pytest.mark.parametrize(("asked_ms", "moves_ms"), [(None, 700), (300, 400), (600, 200)])
 def test_restarted_daemon_times_an_isolation_handover_from_its_last_known_ping(
     asked_ms: int | None, moves_ms: int
@@ -324,7 +324,7 @@ def test_only_time_in_contact_with_the_peer_counts_toward_suspending_the_check()
     assert node.engine.state.group_connectivity(node.group, node.now) is Connectivity.SUSPENDED
 
 
-@pytest.mark.rule("0003.2", "takeover")
+@pytest.mark.rule("P2", "takeover")
 def test_each_ping_reply_reported_by_the_peer_counts_once() -> None:
     node = owner_node()
     node.ping_answers = False
@@ -435,7 +435,7 @@ def test_owner_does_not_start_while_the_peer_answers_for_the_address() -> None:
     assert node.group.phase.value == "running"
 
 
-@pytest.mark.rule("S2", "0003.9")
+@pytest.mark.rule("S2", "P9")
 def test_peer_reply_for_a_released_address_is_logged() -> None:
     node = owner_node()
     node.vip_answers = True

@@ -210,7 +210,7 @@ def test_connectivity_is_not_stable_right_after_startup() -> None:
 # -- Group definitions -------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.rule("0003.22")
+@pytest.mark.rule("P22")
 def test_claim_ends_when_stored_ownership_is_confirmed() -> None:
     node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
     while "claiming" not in node.codes:

@@ -103,7 +103,7 @@ def test_power_loss_causes_a_takeover_and_the_reboot_a_failback() -> None:
     assert "failback" in [dict(event.args).get("why") for event in sim.nodes[1].log_events]
 
 
-@pytest.mark.rule("0003.5")
+@pytest.mark.rule("P5")
 @pytest.mark.parametrize("is_answering", [False, True])
 def test_confirmation_applies_to_a_peer_that_was_never_met(is_answering: bool) -> None:
     sim = TwoNodeSim(two_node_config(exclusive=True))
@@ -182,7 +182,7 @@ def test_owner_keeps_the_group_when_heartbeats_are_cut_one_way() -> None:
 
 
 @pytest.mark.system
-@pytest.mark.rule("O3", "0003.2", "lease", "takeover")
+@pytest.mark.rule("O3", "P2", "lease", "takeover")
 def test_ping_node_outage_of_a_minute_moves_nothing() -> None:
     sim = boot_both()
     before = len(sim.owner_history)
@@ -248,7 +248,7 @@ def test_clean_shutdown_hands_over_immediately() -> None:
     assert sim.nodes[0].left is True and sim.longest_outage_s(start_ns) < 0.1 and not sim.had_two_owners()
 
 
-@pytest.mark.rule("0003.8", "takeover")
+@pytest.mark.rule("P8", "takeover")
 def test_standby_moves_the_group_until_online() -> None:
     sim = boot_both()
     plan = sim.command(1, "standby", node="node1")
@@ -481,7 +481,7 @@ def test_hung_disk_delays_a_takeover_by_at_most_200_ms() -> None:
     assert sim.until(lambda: sim.vip_owners() == (1,), 5) <= 0.95
 
 
-@pytest.mark.rule("0003.11", "order")
+@pytest.mark.rule("P11", "order")
 def test_group_that_differs_between_two_first_versions_does_not_start() -> None:
     sim = TwoNodeSim()
     config = two_node_config()
@@ -509,7 +509,7 @@ OTHER_ADDRESS = Resource("10.0.0.9", "address", "10.0.0.9", (), Address("10.0.0.
 READDRESSED_GROUP = GroupDef("web", NAMES, (OTHER_ADDRESS,), exclusive=False)
 
 
-@pytest.mark.rule("0003.11")
+@pytest.mark.rule("P11")
 def test_new_definition_blocks_a_start_until_the_host_is_inspected() -> None:
     """Pulse must know the interfaces, and the gates their addresses, before a start may open a gate."""
     sim = boot_both()
@@ -603,7 +603,7 @@ def test_lone_owner_without_the_ping_node_keeps_the_group_while_neighbors_answer
         assert sim.vip_owners() == (), "a non-exclusive group stops when no host answers"
 
 
-@pytest.mark.rule("0003.16", "token")
+@pytest.mark.rule("P16", "token")
 def test_node_that_lost_its_stored_state_can_still_hand_over() -> None:
     sim = boot_both()
     for name in ("node2", "node1", "node2"):
@@ -623,7 +623,7 @@ def test_node_that_lost_its_stored_state_can_still_hand_over() -> None:
     assert not sim.had_two_owners()
 
 
-@pytest.mark.rule("0003.8")
+@pytest.mark.rule("P8")
 def test_pin_expiry_with_differing_clocks_moves_the_group_once() -> None:
     sim = boot_both()
     sim.world.machines[1].run_command("takeover", duration_s=8 * 3600)
@@ -652,7 +652,7 @@ def test_power_off_confirmation_ends_when_the_node_is_heard_again() -> None:
     assert not sim.had_two_owners()
 
 
-@pytest.mark.rule("0003.15")
+@pytest.mark.rule("P15")
 def test_takeover_uses_the_longer_of_two_differing_deadtimes() -> None:
     sim = TwoNodeSim()
     slow = replace(two_node_config(), timing=replace(two_node_config().timing, deadtime_ns=2 * SECOND))
@@ -747,7 +747,7 @@ def test_group_with_manual_failback_does_not_return_to_its_pinned_node() -> None
     assert sim.vip_owners() == (0,)
 
 
-@pytest.mark.rule("0003.11")
+@pytest.mark.rule("P11")
 def test_group_does_not_fail_back_to_a_node_with_another_definition() -> None:
     sim = boot_both()
     sim.power_off(0)

@@ -139,7 +139,7 @@ def test_hold_off_is_shorter_after_a_release_to_a_live_peer() -> None:
         assert node.group.ownership.hold_off_until_ns - node.now == hold_off_ms * MS
 
 
-@pytest.mark.rule("0003.41")
+@pytest.mark.rule("P41")
 def test_node_that_cannot_start_the_group_probes_rarely() -> None:
     """While heartbeats are cut, each probe makes the peer, which could run the group, drop its claim."""
     for failed, max_probes in ((False, 40), (True, 2)):
@@ -329,7 +329,7 @@ def test_peer_host_that_answered_must_be_silent_for_a_deadtime() -> None:
     assert node.now - silent_since_ns >= 300 * MS  # the last answered probe was sent up to two rounds earlier
 
 
-@pytest.mark.rule("0003.5")
+@pytest.mark.rule("P5")
 def test_exclusive_group_waits_for_the_operator_if_the_peer_was_never_heard() -> None:
     node = SingleNode(exclusive=True, stored=StoredState())
     node.run(20_000, step_ms=100)
@@ -637,7 +637,7 @@ def test_ownership_is_released_if_the_interface_is_missing() -> None:
 # -- Handovers ---------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.rule("0003.7")
+@pytest.mark.rule("P7")
 def test_planned_handover_is_canceled_if_the_peer_is_lost_during_the_stop() -> None:
     node = owner_node()
     node.slow = True
