@@ -42,6 +42,7 @@ from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
 from screens.actions import drbd, edit_group, group, history, incident, membership, node, resource, session, setup
 from screens.actions import filter as filter_actions
+from screens.actions import roll as roll_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
@@ -50,6 +51,7 @@ from screens.message_row import DialogMessageRow, ShownMessage
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
 from screens.pages.overrides import OverridesPage
+from screens.pages.roll import RollPage
 from screens.pages.settings import SettingsPage
 from screens.pages.what_if import WhatIfPage
 from screens.tabs.configuration import ConfigurationTab
@@ -70,9 +72,10 @@ TICK_S = 0.25  # the one timer of an idle TUI
 
 # Only the last tab may be hidden, so that the numbers have no gap and are the same in every cluster.
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, ConfigurationTab, RisksTab, LoadBalancerTab)
-PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
+PAGES = (AlarmsPage, ClustersPage, OverridesPage, RollPage, SettingsPage, WhatIfPage)  # those with actions of their own
 ACTION_MODULES = (
     filter_actions, node, drbd, group, resource, edit_group, membership, incident, history, session, setup,
+    roll_actions,
     demo_actions,
 )  # fmt: skip
 

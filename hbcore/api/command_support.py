@@ -46,6 +46,7 @@ COMMAND_SUPPORT = {
     "cluster setup": CommandSupport(HBCORED, "pcs cluster setup"),
     "cluster start": CommandSupport(HBCORED, "pcs cluster start"),
     "cluster stop": CommandSupport(HBCORED, "pcs cluster stop"),
+    "cluster roll": BOTH,
     "cluster rotate-key": CommandSupport(HBCORED, "pcs cluster authkey corosync"),
     "cluster force-quorum": CommandSupport(HBCORED, "corosync-quorumtool -e 1"),
     "cluster migrate pacemaker": BOTH,

@@ -43,6 +43,7 @@ COMMANDS = {
     "cluster setup": "configure.setup:setup",
     "cluster start": "operate.service:start",
     "cluster stop": "operate.service:stop",
+    "cluster roll": "operate.roll:roll",
     "cluster rotate-key": "configure.key:rotate_key",
     "cluster force-quorum": "operate.actions:force_quorum",
     "cluster migrate pacemaker": "operate.migrate:pacemaker",

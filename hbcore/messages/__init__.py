@@ -43,6 +43,7 @@ from hbcore.messages.en import (
     remedies,
     report,
     risks,
+    roll,
     service,
     setup,
     split_brain,
@@ -95,6 +96,7 @@ _CATALOG_MODULES = (
     remedies,
     report,
     risks,
+    roll,
     split_brain,
 )
 CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.MESSAGES.items()}

@@ -20,6 +20,7 @@ PACKAGES = ("hbcore", "hbtui", "screens")
 # Every module that the product starts with `python -m`, directly or in a systemd unit that it writes.
 ENTRY_POINTS = {
     "hbcore.admin.fork_server",
+    "hbcore.admin.roll.worker",
     "hbcore.admin.serve",
     "hbcore.alerts.delivery",
     "hbcore.checker",

@@ -6,6 +6,7 @@
     first        set up three nodes for Caddy, dnsmasq and Unbound with the README's command, and time a failover
     services     put Debian's own web servers and databases under cluster control, and inject faults
     routine      administer Apache, MariaDB and PostgreSQL in such a cluster: upgrades, restarts, reboots and mistakes
+    roll         patch and reboot a proxy and PostgreSQL with `hbctl cluster roll`: three nodes, Pacemaker and a pair
 
 These parts run only if they are named. Each installs the package on two nodes of one system, and tests a failover:
 
@@ -45,6 +46,7 @@ from tests.support.cluster.containers import VIP, Container, Network, create_net
 from tests.support.cluster.emulation import run_on_arm64
 from tests.support.cluster.stock.cluster import StockCluster, run_stock_cluster
 from tests.support.cluster.stock.first_service import FIRST_SERVICES, measure_failover
+from tests.support.cluster.stock.roll import ROLL_CLUSTERS, ROLL_SERVICES, run_roll_site
 from tests.support.cluster.stock.routine import PACKAGES, TASKS, prepare_routine
 from tests.support.cluster.stock.scenarios import FAULTS, add_groups
 from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
@@ -56,6 +58,10 @@ SERVICE_PACKAGES = (
     "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
     "apache2,nginx,haproxy,mariadb-server,postgresql,redis-server,logrotate,needrestart,unattended-upgrades"
 )
+ROLL_PACKAGES = (
+    "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
+    "haproxy,postgresql,pacemaker,corosync,pacemaker-cli-utils,iputils-ping,psmisc"
+)
 # The nodes have no uplink, so the tree keeps the packages that they will install: its pending security updates, and
 # those that the routine tasks reinstall. $1 is the tree; see "HOOKS" in mmdebstrap(1).
 DOWNLOAD_HOOK = """set -e
@@ -65,6 +71,8 @@ apt-get -qq update
 apt-get -qq --download-only dist-upgrade
 apt-get -qq --download-only --reinstall install '?installed'
 """
+# Debian's packages start a Pacemaker cluster of one node, on which setup would refuse to configure hbcored.
+DISABLE_PACEMAKER = 'chroot "$1" systemctl disable pacemaker corosync; rm "$1/etc/corosync/corosync.conf"'
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 SUITES = {"12": "bookworm", "13": "trixie"}
 FIRST_FAILOVER_LIMIT_S = 2.0
@@ -250,10 +258,10 @@ def http_client(network: Network, stats: dict[str, int]) -> Iterator[None]:
             stats |= json.loads(process.communicate()[0])
 
 
-def bootstrap_services(suite: str) -> Path:
-    """Return a Debian tree with all stock services, whose security updates are downloaded but not installed."""
-    hook = DOWNLOAD_HOOK.format(mirror=MIRROR, suite=suite)
-    return bootstrap(f"{suite}-stock", suite, SERVICE_PACKAGES, "--skip=cleanup/apt", f"--customize-hook={hook}")
+def bootstrap_services(suite: str, name: str = "stock", packages: str = SERVICE_PACKAGES, script: str = "") -> Path:
+    """Return a Debian tree with stock services, whose security updates are downloaded but not installed."""
+    hook = DOWNLOAD_HOOK.format(mirror=MIRROR, suite=suite) + script
+    return bootstrap(f"{suite}-{name}", suite, packages, "--skip=cleanup/apt", f"--customize-hook={hook}")
 
 
 @contextmanager
@@ -287,6 +295,25 @@ def check_services(part: str, suite: str, package: Path, names: Sequence[str], s
             report(f"{suite}: {name}: passed in {time.monotonic() - started:.0f} s")
             for result in results:
                 report(f"    {result}")
+
+
+def check_roll(clusters: Sequence[str]) -> None:
+    """Run the scenarios of each of the `ROLL_CLUSTERS` in turn, on Debian 12."""
+    tree = bootstrap_services("bookworm", "roll", ROLL_PACKAGES, DISABLE_PACEMAKER)
+    package = build_package("deb")
+    services = [service for service in describe_services(tree) if service.name in ROLL_SERVICES]
+    for name in clusters:
+        size, scenarios = ROLL_CLUSTERS[name]
+        directory = SYSTEMS_DIR / f"roll-{name}-cluster"
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir()
+        with (
+            open_report(f"roll-{name}") as report,
+            run_stock_cluster(directory, services, tree, package, size) as cluster,
+            run_roll_site(cluster) as site,
+        ):
+            for scenario in scenarios:
+                report(f"{name}: {scenario.__name__}: {site.run_scenario(scenario)}")
 
 
 def check_package(kind: str) -> None:
@@ -487,7 +514,7 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    default_parts = [*PACKAGE_MANAGERS, "arm64", "old-python", "first", "services", "routine"]
+    default_parts = [*PACKAGE_MANAGERS, "arm64", "old-python", "first", "services", "routine", "roll"]
     parts = [*default_parts, *SYSTEMS]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=default_parts, metavar="PART", help=", ".join(parts))
@@ -497,6 +524,7 @@ def main() -> None:
     selection.add_argument("--service", nargs="+", choices=SERVICE_NAMES, default=SERVICE_NAMES)
     selection.add_argument("--fault", nargs="+", choices=FAULTS, default=list(FAULTS))
     selection.add_argument("--task", nargs="+", choices=TASKS, default=list(TASKS))
+    parser.add_argument("--cluster", nargs="+", choices=ROLL_CLUSTERS, default=list(ROLL_CLUSTERS), help="for `roll`")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(parts):
         parser.error(f"unknown part {min(unknown)}; choose from {', '.join(parts)}")
@@ -515,6 +543,8 @@ def main() -> None:
         check_old_python()
     if "first" in options.parts:
         check_first_services()
+    if "roll" in options.parts:
+        check_roll(options.cluster)
     if {"services", "routine"}.isdisjoint(options.parts):
         return
     package = build_package("deb")

@@ -19,6 +19,7 @@ PAGE_OPENERS = {
     "AlarmsPage": "ui.alarm",
     "ClustersPage": "ui.clusters",
     "OverridesPage": "ui.overrides",
+    "RollPage": "cluster.roll",
     "SettingsPage": "ui.settings",
     "WhatIfPage": "node.simulate_loss",
 }

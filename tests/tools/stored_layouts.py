@@ -14,8 +14,10 @@ from msgspec import inspect
 from msgspec.structs import asdict
 
 from hbcore.admin.migration import storage
+from hbcore.admin.roll import storage as roll_storage
 from hbcore.api import undo_id
 from hbcore.api.requests.migration import MigrationRecord
+from hbcore.api.requests.roll import RollLogEntry, RollRecord
 from hbcore.api.schema.events import HistoryRecord
 from hbcore.daemon.monitors import key_holders, last_served, split_brain
 from hbcore.history import archive, recording_format, records
@@ -44,6 +46,8 @@ STORES = {
     "recording-step": Store(recording_format.FORMAT_VERSION, DecisionStep, recording_format.MIGRATIONS),
     "undo-id": Store(undo_id.FORMAT, undo_id.UndoRecord, undo_id.MIGRATIONS),
     "pacemaker-migration": Store(storage.RECORD_FORMAT, MigrationRecord, storage.RECORD_MIGRATIONS),
+    "roll": Store(roll_storage.FORMAT, RollRecord, roll_storage.MIGRATIONS),
+    "roll-log": Store(roll_storage.FORMAT, RollLogEntry, roll_storage.MIGRATIONS),
     **{
         file.name: Store(file.format, file.type, file.migrations)
         for file in (split_brain.STORE, last_served.STORE, key_holders.STORE)

@@ -19,6 +19,7 @@ from hbcore.api.analysis.outages import (
 )
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
+from hbcore.api.analysis.roll_progress import NodeProgress, RollProgress, describe_outcome, describe_turn, describe_work
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import (
     ClusterPartition,
@@ -71,6 +72,7 @@ from hbcore.api.client.peer_sessions import (
     list_ssh_routes,
     resolve_node_target,
 )
+from hbcore.api.client.roll import RollChange, RollSession
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
@@ -118,6 +120,7 @@ __all__ = [
     "JournalFollower",
     "LastCommand",
     "NextAction",
+    "NodeProgress",
     "NodeView",
     "Notification",
     "Outage",
@@ -128,6 +131,9 @@ __all__ = [
     "Period",
     "RecoveryOption",
     "Risk",
+    "RollChange",
+    "RollProgress",
+    "RollSession",
     "SessionUpdate",
     "StatusUpdate",
     "StepKind",
@@ -149,8 +155,11 @@ __all__ = [
     "describe_idle_node",
     "describe_last_served",
     "describe_log_file",
+    "describe_outcome",
     "describe_restriction",
     "describe_risk",
+    "describe_turn",
+    "describe_work",
     "encode_text",
     "evaluate_health",
     "fetch_cluster_view",

@@ -269,6 +269,12 @@ class Container:
             for path in (self.disk / "etc/systemd/system").glob(pattern):
                 path.unlink()
 
+    @property
+    def has_halted(self) -> bool:
+        """True if the system has ended by itself. In a PID namespace, a reboot only ends init (reboot(2))."""
+        process = self._process
+        return process is not None and process.poll() is not None
+
     def shut_down(self) -> None:
         """Stop all services in order, as for a reboot. The container is off afterwards."""
         assert self._process is not None

@@ -1,4 +1,4 @@
-"""Two servers with fencing, whose services are running and enabled, as their packages leave them. Requires root.
+"""Servers with fencing, whose services are running and enabled, as their packages leave them. Requires root.
 
 Each database has a shared disk with a copy of its data. Each service has a client that uses the virtual IP from before
 the group is added. Every scenario must keep these invariants:
@@ -100,7 +100,8 @@ class StockCluster:
         clients: Mapping[StockService, SqlWriter],
     ) -> None:
         self.nodes = admin.network.containers
-        self.node1, self.node2 = self.nodes
+        self.node1, self.node2 = self.nodes[:2]
+        self.admin = admin
         self.services = list(clients)
         self.rack = rack
         self.observer = observer
@@ -191,26 +192,28 @@ def wait_for(condition: Callable[[], object], description: str) -> None:
 
 @contextmanager
 def run_stock_cluster(
-    directory: Path, services: Sequence[StockService], base: Path, package: Path
+    directory: Path, services: Sequence[StockService], base: Path, package: Path, size: int = 2
 ) -> Iterator[StockCluster]:
     """Yield a healthy cluster that does not manage the services yet.
 
     Args:
         directory: An empty directory for the disks, commands.log and the journal of each node.
         services: Those to run. The others are disabled.
-        base: A Debian tree with all services.
+        base: A Debian tree that has those services.
         package: The package of hbtui to install.
+        size: The number of nodes.
     """
+    names = [f"node{number + 1}" for number in range(size)]
     with ExitStack() as stack:
         disks = {}
         for service in services:
             if service.data_dir:
                 (directory / service.name).mkdir()
-                disks[service] = stack.enter_context(DatabaseDisk(directory / service.name))
+                disks[service] = stack.enter_context(DatabaseDisk(directory / service.name, names))
         network = stack.enter_context(create_network(directory))
         rack = stack.enter_context(run_rack(network))
         admin = Workstation(network)
-        nodes = [admin.add_server(base=base) for _ in range(2)]
+        nodes = [admin.add_server(base=base) for _ in names]
 
         def prepare(node: Container) -> None:
             stack.callback(_save_journal, node, directory)
@@ -231,7 +234,7 @@ def run_stock_cluster(
             clients[service] = stack.enter_context(SqlWriter(connect, service.open_session))
         cluster = StockCluster(admin, rack, stack.enter_context(observe(nodes)), disks, clients)
         stack.push(partial(_print_status_on_error, nodes))
-        cluster.hbctl(f"cluster setup node1 node2 --address {VIP} --profile vm --yes")
+        cluster.hbctl(f"cluster setup {' '.join(names)} --address {VIP} --profile vm --yes")
         for node in nodes:
             cluster.hbctl(f"fence add {node.name} fence_lab port={node.name} --yes")
         cluster.wait_healthy()
@@ -253,6 +256,8 @@ def _configure_services(node: Container, services: Sequence[StockService]) -> No
     units = [service.unit for service in services]
     node.run("systemctl mask --now apt-daily.timer apt-daily-upgrade.timer logrotate.timer")
     for service in describe_services(node.base):
+        if not node.path(service.config_file).exists():
+            continue
         node.run(f"systemctl stop {service.unit}")
         if service.unit not in units:
             node.run(f"systemctl disable {service.wrapper or service.unit}")

@@ -37,11 +37,11 @@ class HealthSample(NamedTuple):
 
 
 class Observer:
-    """The observations of a pair of nodes.
+    """The observations of the nodes.
 
     Attributes:
         health: The samples of each node, oldest first.
-        duplicates: The names of the processes that have been seen on both nodes at once.
+        duplicates: The names of the processes that have been seen on two nodes at once.
     """
 
     def __init__(self, nodes: Sequence[Container]) -> None:
@@ -50,9 +50,9 @@ class Observer:
         self._nodes = nodes
 
     def sample_processes(self) -> None:
-        node1, node2 = self._nodes
-        # node1 is read twice, so that a move between two readings is not taken for a duplicate.
-        self.duplicates.update(list_processes(node1) & list_processes(node2) & list_processes(node1))
+        for first, second in itertools.combinations(self._nodes, 2):
+            # One node is read twice, so that a move between two readings is not taken for a duplicate.
+            self.duplicates.update(list_processes(first) & list_processes(second) & list_processes(first))
 
     def forget_duplicates(self) -> None:
         self.duplicates = set()  # a sample that is in progress goes to the old set

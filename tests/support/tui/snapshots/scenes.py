@@ -24,6 +24,7 @@ from tests.support.tui.pilot import NARROW, WIDE
 from tests.support.tui.snapshots.cluster import CACHE, DB, LOST_NODE, NODES, WEB
 from tests.support.tui.snapshots.hosts import configure_this_host
 from tests.support.tui.snapshots.recorder import Recorder, Tour
+from tests.support.tui.snapshots.roll import visit_roll
 from tests.support.tui.split_brain import build_comparison
 
 HOST_KEY = UnknownHostKey("node2", 22, "ssh-ed25519", "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s", "node2")
@@ -222,6 +223,7 @@ TOURS = [
         Tour("partitioned", size, visit_cluster, "partitioned"),
         Tour("minority", size, visit_tabs, "partitioned", NODES[:1]),  # the TUI is cut off together with node1
         Tour("resyncing", size, visit_replicas, "resyncing", NODES[:1]),
+        Tour("roll", size, visit_roll, "healthy"),
         Tour("first-run", size, visit_first_run),
     )
 ]

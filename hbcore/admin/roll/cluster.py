@@ -1,0 +1,93 @@
+"""The commands that a roll's worker sends to the cluster. They are an operator's, and each can be repeated."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from hbcore.admin.roll import planning, readiness
+from hbcore.api.client.public import ApiClient, connect
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.roll import GroupOrigin
+from hbcore.api.schema.actions import NAME_LEVEL, UNDO_VERB, Action, ActionPlan
+from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
+from hbcore.messages.coded_text import join_sentences
+from hbcore.model.undo import Setting, SettingKind, StateChange
+
+REASON = "hbctl cluster roll"
+SETTLE_TIMEOUT_S = 3600.0  # the most that the API allows; a database may take long to stop
+
+
+class LocalCluster:
+    """A connection to this node's API, which is opened when it is needed. Every method may raise ControlError."""
+
+    def __init__(self, reason: str) -> None:
+        self._reason = f"{REASON}: {reason}" if reason else REASON
+        self._stack = contextlib.AsyncExitStack()
+        self._client: ApiClient | None = None
+
+    async def get_client(self) -> ApiClient:
+        if self._client is None or not self._client.is_connected:
+            await self.close()
+            self._client = await self._stack.enter_async_context(connect(tool="hbctl"))
+        return self._client
+
+    async def close(self) -> None:
+        """Disconnect. With Pacemaker, that ends a process which polls the cluster."""
+        self._client = None
+        await self._stack.aclose()
+
+    async def get_status(self) -> ClusterStatus:
+        return await (await self.get_client()).get_full_status()
+
+    async def plan(self, action: Action) -> ActionPlan:
+        return await planning.require_plan(await self.get_client(), action)
+
+    async def execute(self, action: Action) -> None:
+        """Execute an action and wait for its effect. One that needs consent, because it would fence, is refused."""
+        client = await self.get_client()
+        response = await client.execute_action(replace(action, reason=self._reason, max_level=NAME_LEVEL))
+        if response.plan.refusal is not None:
+            raise ControlError.from_message(response.plan.refusal)
+        if response.command_id:
+            result = await client.wait_settled(response.command_id, SETTLE_TIMEOUT_S)
+            if not result.ok:
+                reason = join_sentences(message.coded for message in result.messages)
+                raise ControlError("roll-action-failed", command=response.plan.command, reason=reason)
+
+    async def take_back(self, changes: Sequence[StateChange]) -> None:
+        """Move groups as an undo does, which leaves their pins and their failback as they are."""
+        if undo_id := encode_record(UndoRecord(tuple(changes))):
+            await self.execute(Action(verb=UNDO_VERB, undo_id=undo_id))
+        elif len(changes) > 1:  # too many for one ID
+            await self.take_back(changes[: len(changes) // 2])
+            await self.take_back(changes[len(changes) // 2 :])
+        else:
+            raise ControlError("undo-invalid")
+
+
+def list_origins(standby: ActionPlan, status: ClusterStatus) -> dict[str, GroupOrigin]:
+    """Return where the groups run that a standby would move."""
+    changes = decode_record(standby.undo_id).changes if standby.undo_id else ()
+    held = {change.subject for change in changes if change.kind is SettingKind.LOCATION and change.before.held}
+    return {
+        move.subject: GroupOrigin(node=move.node, is_held=move.subject in held)
+        for move in planning.list_moves(standby, status)
+        if move.node and move.node != move.to
+    }
+
+
+def list_returns(origins: Mapping[str, GroupOrigin], status: ClusterStatus) -> list[StateChange]:
+    """Return the moves that take groups back. One that follows its service's leader is left to that service."""
+    changes = []
+    for group in readiness.list_services(status):
+        origin = origins.get(group.name)
+        nodes = group.primaries if group.instances else group.nodes
+        if origin is not None and len(nodes) == 1 and origin.node not in nodes and not group.follows_leader:
+            is_clone = bool(group.instances)
+            before = Setting(origin.node, held=origin.is_held, promoted=is_clone)
+            changes.append(StateChange(SettingKind.LOCATION, group.name, before, Setting(nodes[0], promoted=is_clone)))
+    return changes

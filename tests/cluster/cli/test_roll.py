@@ -1,0 +1,190 @@
+"""`hbctl cluster roll` on real daemons, judged by a database's write ledger.
+
+The lab's nodes cannot reboot themselves. `make installed ARGS=roll` tests that, with systemd and Pacemaker.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support.cluster.database import PAIR, PAIR_WITH_WITNESS, THREE_NODES, DatabaseCluster, Topology
+from tests.support.cluster.harness import VIP, RunResult
+from tests.support.cluster.queries import until
+
+pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
+
+TURNS = "/.storage/turns"  # all nodes share this directory
+RECORD_TURN = f"hostname >>{TURNS}"
+WAIT_FOR_RELEASE = f"{RECORD_TURN}; until [ -e /.storage/release ]; do sleep 0.2; done"
+
+
+def run_cluster(topology: Topology, yaml: str = "") -> Iterator[DatabaseCluster]:
+    with DatabaseCluster(topology, yaml=yaml) as c:
+        c.start()
+        c.wait_healthy()
+        yield c
+        c.starts()
+
+
+@pytest.fixture(scope="module")
+def three() -> Iterator[DatabaseCluster]:
+    yield from run_cluster(THREE_NODES, f"groups:\n  {VIP}: {{failback: manual}}\n")
+
+
+@pytest.fixture
+def c(three: DatabaseCluster) -> DatabaseCluster:
+    """The shared cluster: healthy, without a roll, and with the database on node1 and no pin."""
+    three.run("node1", "touch", "/.storage/release")
+    roll(three, "--abandon", "--yes")
+    for node in three.nodes:
+        three.hbctl("node1", "online", node)
+    three.hbctl("node1", "group", "move", VIP, "node1")
+    three.hbctl("node1", "group", "unpin", VIP)
+    three.run("node1", "rm", "-f", TURNS, "/.storage/release")
+    three.wait_healthy()
+    return three
+
+
+def roll(c: DatabaseCluster, *arguments: str, node: str = "node1") -> RunResult:
+    return c.hbctl(node, "cluster", "roll", *arguments, timeout=400)
+
+
+def list_turns(c: DatabaseCluster, node: str = "node1") -> list[str]:
+    return c.run(node, "cat", TURNS).out.split()
+
+
+def get_states(c: DatabaseCluster, node: str = "node1") -> dict[str, str]:
+    return {member["name"]: member["state"] for member in c.status(node)["nodes"]}
+
+
+def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> None:
+    assert c.hbctl("node1", "standby", "node3").code == 0
+    starts = len(c.starts())
+    script = f"{RECORD_TURN}\nprintf '%s\\n' \"a\tb '$0' [red] password=hunter2\" | tee /var/log/typed"
+
+    result = roll(c, "--run", script, "--yes")
+
+    assert result.code == 0, result
+    assert list_turns(c) == ["node2", "node3", "node1"]
+    assert c.starts()[starts:] == ["node2", "node1"]
+    assert c.read_logs("typed", ["node2"]) == "a\tb '/bin/sh' [red] password=hunter2\n"
+    assert "node2 | a       b '/bin/sh' [red] password=" in result.err
+    assert "hunter2" not in result.out + result.err
+    assert get_states(c) == {"node1": "online", "node2": "online", "node3": "standby"}
+    assert not c.status("node1")["location_overrides"]
+
+
+def test_nothing_runs_without_consent_or_when_the_roll_is_refused(c: DatabaseCluster) -> None:
+    def assert_refused(text: str, *arguments: str, code: int = 1) -> None:
+        result = roll(c, *arguments)
+        assert (result.code, text in result.err) == (code, True), result
+
+    assert_refused("add --yes", "--run", RECORD_TURN)
+    assert_refused("does not run systemd", "--run", RECORD_TURN, "--reboot", "--yes")
+    assert_refused("the command is empty", "--run", "", "--reboot", code=2)
+    assert_refused("only one of", "--resume", "--reboot", code=2)
+    assert_refused("no unfinished roll", "--resume", "--yes")
+    assert c.hbctl("node1", "maintenance", "on", "--group", VIP).code == 0
+    assert_refused("is in maintenance", "--run", RECORD_TURN, "--yes")
+    assert c.hbctl("node1", "maintenance", "off", "--group", VIP).code == 0
+    for node in ("node2", "node3"):
+        assert c.hbctl("node1", "standby", node).code == 0
+    assert_refused("node1 cannot enter standby", "--run", RECORD_TURN, "--yes")
+    assert not list_turns(c)
+
+
+def test_failure_stops_the_roll_and_resume_repeats_only_that_node(c: DatabaseCluster) -> None:
+    c.run("node1", "touch", "/run/broken")
+
+    result = roll(c, "--run", f"{RECORD_TURN}; [ ! -e /run/broken ] || exit 7", "--yes", "--json")
+
+    outcome = json.loads(result.out)
+    assert (result.code, outcome["state"]) == (1, "stopped")
+    assert "failed on node1 with exit status 7" in outcome["error"]["text"]
+    assert get_states(c)["node1"] == "standby"
+    c.wait_serving("node2")
+    assert "unfinished" in roll(c, "--run", "true", "--yes").err
+    c.run("node1", "rm", "/run/broken")
+    assert roll(c, "--resume", "--yes", node="node3").code == 0
+    assert list_turns(c) == ["node2", "node3", "node1", "node1"]
+    c.wait_serving("node1")
+
+
+def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: DatabaseCluster) -> None:
+    hbctl = shlex.join([sys.executable, "-m", "hbcore.cli.hbctl", "cluster", "roll", "--yes", "--run"])
+    start = f"setsid {hbctl} {shlex.quote(WAIT_FOR_RELEASE + '; echo finished')} >/dev/null 2>&1 &"
+    c.run("node1", "sh", "-c", f"{start} until [ -s {TURNS} ]; do sleep 0.1; done; kill -HUP -$!", timeout=200)
+
+    assert roll(c, "--abandon", "--yes", "--no-wait", node="node3").code == 0
+    c.run("node1", "touch", "/.storage/release")
+    result = roll(c, "--follow")
+
+    assert "node2 | finished" in result.err
+    assert "abandoned" in result.out and "hbctl online node2" in result.out
+    assert list_turns(c) == ["node2"]
+
+
+def test_of_two_simultaneous_rolls_at_most_one_runs(c: DatabaseCluster) -> None:
+    def start(node: str) -> RunResult:
+        return roll(c, "--run", f"echo {node} >>{TURNS}", "--yes", node=node)
+
+    with ThreadPoolExecutor() as pool:
+        results = dict(zip(("node1", "node2"), pool.map(start, ("node1", "node2")), strict=True))
+
+    winners = [node for node, result in results.items() if "complete" in result.out]
+    assert len(winners) <= 1, results
+    assert list_turns(c) == 3 * winners
+
+
+def test_placed_group_moves_once_to_a_node_that_is_done(c: DatabaseCluster) -> None:
+    starts = len(c.starts())
+    result = roll(c, "--run", RECORD_TURN, "--place", f"{VIP}=node3", "--skip", "node2", "--yes")
+    assert result.code == 0, result
+    assert list_turns(c) == ["node3", "node1"]
+    assert c.starts()[starts:] == ["node3"]
+
+
+def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: DatabaseCluster) -> None:
+    assert roll(c, "--run", WAIT_FOR_RELEASE, "--timeout", "20s", "--yes", "--no-wait").code == 0
+    until(lambda: list_turns(c), 120)
+
+    c.power_off("node2")
+    c.run("node1", "touch", "/.storage/release")
+    result = roll(c, "--follow")
+
+    assert result.code == 1 and "node2 has not reported" in result.err, result
+    assert roll(c, "--abandon", "--yes").code == 0
+    assert "cannot spare node3" in roll(c, "--run", RECORD_TURN, "--skip", "node2", "--yes").err
+    assert list_turns(c) == ["node2"]
+    c.repair()
+    until(lambda: roll(c, "--run", "true", "--dry-run").code == 0, 120, 2)  # node2 has missed the end of the roll
+
+
+@pytest.mark.parametrize(
+    "topology", [PAIR, pytest.param(PAIR_WITH_WITNESS, marks=pytest.mark.slow)], ids=lambda t: t.name
+)
+def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topology) -> None:
+    for c in run_cluster(topology):
+        assert c.hbctl("node1", "group", "edit", VIP, "--failover", "manual", "--yes").code == 0
+        c.wait_healthy()
+        home = c.status("node1")["groups"][0]["home"]
+        starts = len(c.starts())
+        assert "--stop-manual" in roll(c, "--run", RECORD_TURN, "--yes").err
+        c.run(home, "touch", "/run/broken")
+
+        assert roll(c, "--run", f"{RECORD_TURN}; [ ! -e /run/broken ]", "--stop-manual", "--yes").code == 1
+        c.wait_serving(home)  # a failure does not leave it down
+        c.run(home, "rm", "/run/broken")
+        result = roll(c, "--resume", "--yes")
+
+        assert result.code == 0, result
+        c.wait_serving(home)
+        assert c.starts()[starts:] == [home, home]
+        assert c.status("node1")["groups"][0]["home"] == home
+        assert set(list_turns(c)) == set(topology.servers)
