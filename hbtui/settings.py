@@ -13,22 +13,28 @@ rewrites only that setting's line, so the other lines keep their comments and or
 
 from __future__ import annotations
 
-import errno
-import os
-import re
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec import Struct, field
 
-from hbcore.api.client.public import decode_text, encode_text, find_closest, find_in_value, find_invalid
+from hbcore.api.client.public import (
+    encode_text,
+    find_closest,
+    find_in_value,
+    find_invalid,
+    get_settings_path,
+    read_settings_file,
+    split_settings_lines,
+    split_settings_words,
+)
 from hbcore.messages import format_message
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
-MAX_FILE_BYTES = 64 * 1024
 DIRECTIVES = ("theme", "glyphs", "key", "cluster")
-_LINE = re.compile(r"[^\r\n]*(?:\r\n?|\n)|[^\r\n]+")  # `str.splitlines` would also split some comments in GBK
+
+default_path = get_settings_path
 
 
 class TuiSettings(Struct):
@@ -49,37 +55,21 @@ class TuiSettings(Struct):
     errors: list[str] = field(default_factory=list)
 
 
-def default_path() -> Path:
-    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "hbtui/hbtui.conf"
-
-
 def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
     """Parse the settings file. A missing or unreadable file gives the defaults.
 
     If `action_ids` is given, remapping any other action is an error.
     """
     try:
-        data = _read_file(path)
+        data = read_settings_file(path)
     except OSError as failure:
         return TuiSettings(errors=[f"{path}: {failure.strerror}"])
     settings = TuiSettings()
-    for number, line in enumerate(_LINE.findall(decode_text(data)), 1):
-        tokens = _split_line(line)
+    for number, line in enumerate(split_settings_lines(data), 1):
+        tokens = split_settings_words(line)
         if tokens and (error := _check_characters(tokens) or _apply_directive(settings, tokens, action_ids)):
             settings.errors.append(f"{path}:{number}: {error}")
     return settings
-
-
-def _read_file(path: Path) -> bytes:
-    """Return nothing for an unreadable file. Raises OSError if it is too large, so that `save` does not cut it."""
-    try:
-        with path.open("rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-    except OSError:
-        return b""
-    if len(data) > MAX_FILE_BYTES:
-        raise OSError(errno.EFBIG, format_message("file-too-large", limit=MAX_FILE_BYTES))
-    return data
 
 
 def _check_characters(tokens: Sequence[str]) -> str:
@@ -89,13 +79,6 @@ def _check_characters(tokens: Sequence[str]) -> str:
     words = [word for word in tokens if tokens[0] != "key" or len(word) > 1]  # any character may be a key
     pasted = next(filter(None, map(find_in_value, words)), None)
     return format_message("usage-pasted", **pasted.args) if pasted else ""
-
-
-def _split_line(line: str) -> list[str]:
-    try:
-        return shlex.split(line, comments=True)
-    except ValueError:  # unterminated quote
-        return line.split()
 
 
 def _apply_directive(settings: TuiSettings, tokens: list[str], action_ids: Sequence[str] | None) -> str:
@@ -138,10 +121,10 @@ def save(path: Path, prefix: Sequence[str], values: Sequence[str]) -> None:
     Raises:
         OSError: The file is too large, or could not be written.
     """
-    original = _read_file(path)
-    lines = _LINE.findall(decode_text(original))
+    original = read_settings_file(path)
+    lines = split_settings_lines(original)
     lines = [line if line.endswith(("\r", "\n")) else line + "\n" for line in lines]
-    matches = [index for index, line in enumerate(lines) if _split_line(line)[: len(prefix)] == [*prefix]]
+    matches = [index for index, line in enumerate(lines) if split_settings_words(line)[: len(prefix)] == [*prefix]]
     insert_at = matches[0] if matches else len(lines)
     lines = [line for index, line in enumerate(lines) if index not in matches]
     lines[insert_at:insert_at] = [shlex.join([*prefix, *values]) + "\n"] if values else []

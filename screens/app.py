@@ -32,6 +32,7 @@ from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.feed import StatusFeed
 from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
 from hbtui.state.model import AppModel
+from hbtui.state.other_clusters import OtherClusters
 from hbtui.state.outlook import Outlook
 from hbtui.terminal import job_control
 from hbtui.views.glyphs import Glyphs
@@ -125,6 +126,7 @@ class HbApp(BaseApp):
         self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role, self._is_idle)
         self.feed.set_targets(targets)
         self.outlook = Outlook(self.model, self.repaint)
+        self.other_clusters = OtherClusters(self.model, self.repaint)
         self._history = HistoryCursor(
             lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
             self.model.history_peers,
@@ -199,6 +201,7 @@ class HbApp(BaseApp):
             self.set_glyphs(choose_glyphs(user_settings.glyphs))
         self.settings, self.model.keymap = user_settings, user_settings.keys
         self.bind_actions()
+        self.watch_saved_clusters(user_settings.clusters)
         theme_name = theme.select_theme(self.no_color, user_settings.theme)
         available = theme_name in self.available_themes
         self.theme = theme_name if available else theme.select_theme(self.no_color)
@@ -223,7 +226,7 @@ class HbApp(BaseApp):
 
     async def on_unmount(self) -> None:
         self.outlook.cancel()
-        await self.feed.close()
+        await asyncio.gather(self.feed.close(), self.other_clusters.close())
         if self.demo is not None:
             await self.demo.close()
 
@@ -482,6 +485,10 @@ class HbApp(BaseApp):
         job = self.connect_to_cluster(targets, then)
         self.run_worker(job, group="switch-cluster", exclusive=True, exit_on_error=False)
 
+    def watch_saved_clusters(self, clusters: dict[str, list[str]]) -> None:
+        self.settings.clusters = clusters
+        self.other_clusters.follow({} if self.demo is not None else clusters)  # a demo contacts no real host
+
     def reconnect_now(self, *, refused_too: bool = False) -> None:
         self.feed.reconnect_now(refused_too=refused_too)
 
@@ -495,6 +502,7 @@ class HbApp(BaseApp):
         self.show_tab(OverviewTab.ID)
         self.dashboard.clear_filters()
         self._first_action = then
+        self.watch_saved_clusters(self.settings.clusters)
         self.repaint()
         await closing  # last, because the new cluster may open a host key dialog in the meantime
 

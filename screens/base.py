@@ -19,6 +19,7 @@ from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
+from hbtui.state.other_clusters import OtherClusters
 from hbtui.state.outlook import Outlook
 from hbtui.terminal.typeahead import TypeaheadApp
 from hbtui.widgets.line_view import LineView
@@ -111,6 +112,7 @@ class BaseApp(TypeaheadApp):
 
     model: AppModel
     outlook: Outlook
+    other_clusters: OtherClusters
     demo: Demo | None
     requested_role: Role | None
     all_actions: Sequence[UiAction]
@@ -222,6 +224,10 @@ class BaseApp(TypeaheadApp):
 
         The action with the ID `then` runs when the first status arrives, unless the user is busy with something else.
         """
+        raise NotImplementedError
+
+    def watch_saved_clusters(self, clusters: dict[str, list[str]]) -> None:
+        """Adopt this list of saved clusters, and watch the health of those that are not displayed."""
         raise NotImplementedError
 
     def reconnect_now(self, *, refused_too: bool = False) -> None:

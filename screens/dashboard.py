@@ -199,7 +199,9 @@ class Dashboard(Screen[None]):
             self.top_bar.show(wrap_runs(header.render_tiny_line(source, now, alarms), width)[:height])
             return
         if model.history_point is None:
-            self.top_bar.show([header.render_top_line(source, now, time.time(), model.glyphs, width, alarms)])
+            unhealthy, key = self.app.other_clusters.list_unhealthy(), self._find_action("ui.clusters")[1]
+            others = header.render_other_clusters(unhealthy, key, model.glyphs, width)
+            self.top_bar.show([header.render_top_line(source, now, time.time(), model.glyphs, width, alarms, others)])
         else:
             health, __ = header.describe_health(model.live_source, now, model.live_incidents.conflicts)
             self.top_bar.show([header.render_history_line(model.history_point.status, health, time.time(), width)])

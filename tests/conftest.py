@@ -173,7 +173,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 @pytest.fixture(autouse=True, scope="session")
 def _isolate_user_state(tmp_path_factory: pytest.TempPathFactory) -> None:
-    """Keep the commands of tests from replacing the one that the developer's `hbctl undo` offers."""
+    """Keep tests from replacing what the developer's `hbctl undo` offers, and from connecting to saved clusters."""
+    os.environ["XDG_CONFIG_HOME"] = str(tmp_path_factory.mktemp("config"))
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
 
 

@@ -34,6 +34,11 @@ class ClusterNodes(Struct, frozen=True):
     errors: dict[str, ControlError]
     ssh_hosts: Mapping[str, str] = {}
 
+    @property
+    def cluster_name(self) -> str:
+        own = self.descriptions[self.first]
+        return own.label or own.cluster
+
 
 def open_nodes(
     stack: ExitStack,

@@ -73,6 +73,12 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         self.store.complete_pending()
         return self.store.read_files()
 
+    def read_cluster_name(self) -> str:
+        """Return the name of hbcored's cluster, or "" if there is no such configuration."""
+        with contextlib.suppress(ControlError, OSError):
+            return "" if self.is_pacemaker else self.load_draft()[0].display_name
+        return ""
+
     def load_draft(self) -> tuple[ClusterConfig, tuple[Problem, ...]]:
         """Return as much of the committed configuration as can be parsed, and its problems.
 
@@ -163,7 +169,8 @@ def run_query(request: QueryRequest[T], context: AdminContext) -> T:
 def preview_change(request: ChangeRequest, context: AdminContext) -> DraftResult:
     """Return what a change would do, or why it is refused. Nothing is modified."""
     try:
-        return _plan(request, context).preview
+        preview = _plan(request, context).preview
+        return msgspec.structs.replace(preview, cluster=preview.cluster or context.read_cluster_name())
     except ControlError as error:
         return DraftResult(command=request.format_command(), refusal=error.message)
 

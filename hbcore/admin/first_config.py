@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.api.errors import ControlError
-from hbcore.config.edit import group_edit, profile_edit
+from hbcore.config.edit import group_edit, profile_edit, yaml_edit
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.config.parsers import haresources, tunnel_key
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
@@ -37,6 +37,7 @@ class InitOptions(Struct, frozen=True):
         prefer: The node that the group prefers, or "" for the first.
         exclusive: The group's `exclusive`: "true", "false", or "" to let its resources decide.
         pair_watchdog: The watchdog device for when the pair has fence devices, or "".
+        cluster_name: The name of the cluster, or "".
     """
 
     node: str
@@ -51,6 +52,7 @@ class InitOptions(Struct, frozen=True):
     prefer: str = ""
     exclusive: str = ""
     pair_watchdog: str = ""
+    cluster_name: str = ""
 
 
 def parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
@@ -123,6 +125,8 @@ def render_files(options: InitOptions) -> dict[str, str]:
         resources += ["", " ".join(group)]
     files = dict(zip(REQUIRED_FILES, (ha_cf, render_authkeys(), resources), strict=True))
     settings = []
+    if options.cluster_name:
+        settings += [*format_comment("file-yaml-name"), f"name: {yaml_edit.format_data(options.cluster_name)}"]
     if options.profile:
         settings += [*format_comment("file-yaml-profile", **timers), f"profile: {options.profile}"]
     if options.witnesses:

@@ -86,7 +86,8 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
 
     steps = [make_message("key-plan", nodes=names)]
     details = {"nodes": list(nodes.channels)}
-    return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
+    preview = DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details, cluster=nodes.cluster_name)
+    return ChangePlan(preview, apply)
 
 
 def add_rotation(removal: ChangePlan, connect: Callable[[], ClusterNodes]) -> ChangePlan:

@@ -68,6 +68,7 @@ def plan_stop(nodes: ClusterNodes, request: StopDaemon) -> ChangePlan:
         steps=steps,
         display_names=suspension.display_names,
         details={"nodes": list(running)},
+        cluster=nodes.cluster_name,
     )
     return ChangePlan(preview, apply)
 
@@ -117,7 +118,9 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     warning = "start-all-step-absent-peer" if is_pair else "start-all-step-absent"
     steps += [make_message(warning, node=name, error=errors[name]) for name in absent]
     details = {"nodes": list(previews), "absent": absent}
-    draft = DraftResult(command=f"{request.format_command()} --all", steps=steps, details=details)
+    draft = DraftResult(
+        command=f"{request.format_command()} --all", steps=steps, details=details, cluster=nodes.cluster_name
+    )
     plan = ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
     if is_pair and not statuses:  # a cold start, as after a blackout
         return plan

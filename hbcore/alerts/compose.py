@@ -18,9 +18,9 @@ from hbcore.api.analysis.alarms import UNAVAILABLE_CODES
 from hbcore.api.analysis.incidents import Incident
 from hbcore.api.analysis.outages import FAILURE_KINDS, Outage, format_downtime, format_total_downtime
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
-from hbcore.messages.coded_text import MessageRef, coded, ref_of, remove_subject, with_ref
+from hbcore.messages.coded_text import MessageRef, coded, get_argument, ref_of, remove_subject, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
-from hbcore.model.config import AlertTarget
+from hbcore.model.config import DEFAULT_CLUSTER, AlertTarget
 
 MAX_LISTED_GROUPS = 10
 MAX_DETAILS = 5
@@ -118,7 +118,8 @@ def compose_alert(entry: Notification, status: ClusterStatus, outages: Sequence[
     """Compose the message for a notification that is due, with the state and the `outages` of the affected groups."""
     incident = entry.incident
     if entry.resolved or incident is None:
-        title = coded("alert-resolved", duration=format_duration(entry.until - entry.since), cause=entry.cause)
+        cause = add_cluster_name(entry.cause.coded, status.display_name)
+        title = coded("alert-resolved", duration=format_duration(entry.until - entry.since), cause=cause)
         lines = [coded("alert-between", since=format_datetime(entry.since), until=format_datetime(entry.until))]
         if incident is not None and incident.state == "ok":
             lines.append(coded("alert-impact", impact=incident.impact))
@@ -126,7 +127,8 @@ def compose_alert(entry: Notification, status: ClusterStatus, outages: Sequence[
         lines += _format_outage_lines(outages)
         kind: AlertKind = "success"
     else:
-        title = coded("alert-recurring", cause=incident.title) if entry.recurrences else incident.title.coded
+        cause = add_cluster_name(incident.title.coded, status.display_name)
+        title = coded("alert-recurring", cause=cause) if entry.recurrences else cause
         lines = [coded("alert-since", at=format_datetime(entry.since)), coded("alert-impact", impact=incident.impact)]
         lines += _format_group_lines(incident.groups, status)
         lines += _format_outage_lines(outages)
@@ -155,9 +157,20 @@ def compose_outage_alert(key: str, outages: Sequence[Outage], status: ClusterSta
     lines = [*_format_outage_lines(outages)]
     if any(group.name == last.group for group in status.groups):
         lines += _format_group_lines([last.group], status)
-    message = _build_message(key, title, lines, status)
+    message = _build_message(key, add_cluster_name(title, status.display_name), lines, status)
     fields = _collect_fields(None, outages, status)
     return replace(message, kind="failure", fields=fields, outages_until=last.until or status.at)
+
+
+def add_cluster_name(title: str, name: str) -> str:
+    """Put the cluster's name before a title, where a phone does not cut it off. The default name says nothing."""
+    return title if name in ("", DEFAULT_CLUSTER) else coded("alert-in-cluster", cluster=name, cause=title)
+
+
+def remove_cluster_name(title: str) -> str:
+    """Undo `add_cluster_name`."""
+    ref = ref_of(title)
+    return (get_argument(title, "cause") or title) if ref and ref["code"] == "alert-in-cluster" else title
 
 
 def _build_message(key: str, title: str, lines: Sequence[str], status: ClusterStatus) -> AlertMessage:
@@ -166,7 +179,7 @@ def _build_message(key: str, title: str, lines: Sequence[str], status: ClusterSt
 
 
 def _collect_fields(incident: Incident | None, outages: Sequence[Outage], status: ClusterStatus) -> AlertFields:
-    fields = AlertFields(cluster=status.cluster or None)
+    fields = AlertFields(cluster=status.display_name or None)
     if outages:
         longest = max(outages, key=lambda outage: (outage.until or status.at) - outage.since)
         own = [outage for outage in outages if outage.group == longest.group]

@@ -20,7 +20,14 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore import python_argv
-from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert, compose_outage_alert
+from hbcore.alerts.compose import (
+    AlertMessage,
+    DeliveryRequest,
+    DeliveryResult,
+    compose_alert,
+    compose_outage_alert,
+    remove_cluster_name,
+)
 from hbcore.alerts.notifications import (
     Notification,
     NotificationTable,
@@ -468,7 +475,9 @@ class AlertDispatcher:
         if delivered_to and not message.delivered_to:
             entry = self._state.incidents.get(message.subject)
             title = message.texts[0]
-            cause = entry.cause.coded if entry is not None else get_argument(title, "cause") or title
+            cause = (
+                entry.cause.coded if entry is not None else remove_cluster_name(get_argument(title, "cause") or title)
+            )
             code = OUTAGE_SENT if message.outages_until else RESOLUTION_SENT if message.resolved else ALERT_SENT
             # The message says nothing about the outages that have happened while it was waiting.
             age = ("seconds", f"{time.time() - message.reports_until:.2f}")

@@ -45,6 +45,10 @@ def _iter_values(word: str, status: dict[str, Any]) -> Iterator[tuple[str, str]]
         yield from ((group["name"], group.get("title", "")) for group in groups)
     elif word == "RESOURCE":
         yield from ((resource["name"], group["name"]) for group in groups for resource in group["resources"])
+    elif word == "CLUSTER":
+        from hbcore.api.client.user_settings import load_saved_clusters
+
+        yield from ((name, " ".join(targets)) for name, targets in load_saved_clusters().items())
     elif word == "SCOPE":
         yield from ((scope, "") for scope in get_args(Scope))
     elif word.islower():

@@ -26,7 +26,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult, FencingQuestion, OverlapQuestion
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
-from hbcore.cli.consent import ask_name, require_consent
+from hbcore.cli.consent import announce_cluster, ask_name, require_consent
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
@@ -147,6 +147,8 @@ def _apply_with_progress(plan: ChangePlan) -> ApplyResult:
 
 def _require_confirmation(invocation: Invocation, preview: DraftResult) -> None:
     assumption = None if invocation.others_stopped else preview.assumption
+    if invocation.is_interactive or (invocation.can_ask and (assumption or preview.hazard)):
+        announce_cluster(preview.cluster)
     if assumption is not None:
         if not invocation.can_ask:
             raise ControlError("local-unconfirmed", assumption=assumption.coded)
@@ -178,7 +180,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
             "messages": result.messages,
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
-        hidden = ("base", "refusal", "unconfirmed", "overlap", "storage_fencing")
+        hidden = ("base", "cluster", "refusal", "unconfirmed", "overlap", "storage_fencing")
         shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in hidden}
         shown |= shown.pop("details", {}) | result.details
         print_json({**outcome, **shown, **({"error": error} if error else {})})

@@ -17,7 +17,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import os
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -310,8 +310,29 @@ class HbctlCommand(TranslatedHelp, click.Command):
         if invocation.host and invocation.socket:
             raise click.UsageError(format_message("usage-socket-or-host"), ctx)
         invocation.command = self.path
+        if invocation.host and any(param.name == "host" for param in self.params):  # a local command refuses it
+            _resolve_saved_cluster(invocation, ctx.params)
         assert self.callback is not None, "a command is made from a function"
         return ctx.invoke(self.callback, invocation, **ctx.params)
+
+
+def _resolve_saved_cluster(invocation: Invocation, params: Mapping[str, object]) -> None:
+    """If --host names a saved cluster, replace it with one of its nodes. `params` are the command's own."""
+    from hbcore.api.client.user_settings import load_saved_clusters
+
+    name = invocation.host or ""
+    if not (texts := load_saved_clusters().get(name)):
+        return
+    from hbcore.cli import saved_cluster
+
+    targets = saved_cluster.parse_saved_targets(name, texts, sudo=invocation.sudo)
+    if any(target.host == name for target in targets):  # a cluster that is named after a node must not hide that node
+        return
+    if invocation.local or invocation.config or saved_cluster.needs_one_node(invocation.command, params):
+        raise click.UsageError(format_message("saved-cluster-needs-node", name=name, targets=", ".join(texts)))
+    index = invocation.run_until_interrupted(saved_cluster.choose_target(targets, invocation.tool))
+    text = texts[index] or None
+    invocation.host, invocation.socket = (None, text) if targets[index].is_local else (text, None)
 
 
 def option(*names: str, help: str, **settings: Any) -> Callable[[F], F]:
@@ -350,7 +371,7 @@ def _build_shared_option(*names: str, help: str, **settings: Any) -> SharedOptio
 
 JSON = _build_shared_option("--json", is_flag=True, help="help-json")
 CONNECTION_OPTIONS = (
-    _build_shared_option("--host", metavar="[USER@]HOST", help="help-host"),
+    _build_shared_option("--host", metavar="[USER@]HOST|CLUSTER", help="help-host"),
     _build_shared_option("--socket", metavar="PATH", help="help-socket"),
     _build_shared_option("--sudo", is_flag=True, help="help-sudo"),
 )

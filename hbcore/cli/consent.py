@@ -11,7 +11,7 @@ from __future__ import annotations
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.base import Message
 from hbcore.cli.command import Invocation
-from hbcore.cli.output import ask
+from hbcore.cli.output import ask, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
@@ -34,3 +34,9 @@ def ask_name(name: str, *aliases: str) -> bool:
     """Ask the user to type `name`, in any case. An empty answer, as at the end of the input, never confirms."""
     answer = ask(format_message("action-type-name", name=name)).lower()
     return bool(answer) and answer in map(str.lower, (name, *aliases))
+
+
+def announce_cluster(name: str) -> None:
+    """Say which cluster the next question is about, unless that is unknown."""
+    if name:
+        print_notice(format_message("action-cluster", name=name))

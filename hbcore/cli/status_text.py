@@ -113,7 +113,7 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     health = evaluate_health(status, stale=is_stale)
     verdict = format_message(
         "show-verdict",
-        cluster=status.cluster,
+        cluster=status.display_name,
         state=colorize(health.state, format_message(f"tui-health-{health.state}")),
         online=sum(node.state == "online" for node in status.nodes),
         nodes=len(status.nodes),
@@ -475,7 +475,9 @@ def format_replica_details(status: ClusterStatus, replicas: Sequence[ReplicaStat
 def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> Iterator[str]:
     """Yield what `hbctl status --wide` shows below the verdict."""
     age = format_message("show-age", age=format_duration(age_s)) if age_s is not None else format_time(status.at)
-    yield format_message("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)
+    yield format_message(
+        "show-cluster", cluster=status.display_name, node=status.node, age=age, software=status.software
+    )
     level = format_message(f"level-{status.protection.level}")
     yield format_message("show-quorum", votes=status.quorum.votes, expected=status.quorum.expected, level=level)
     if manual := evaluate_health(status).manual_failover:

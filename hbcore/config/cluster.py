@@ -134,6 +134,7 @@ def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterCo
         trusts_arp=not parsed.yaml.untrusted_arp_line,
         is_never_paused=parsed.yaml.is_never_paused,
         pair_watchdog=parsed.yaml.pair_watchdog,
+        label=parsed.yaml.name,
     )
     # Storage fencing leaves the machine running, so it does not prove that its addresses are free.
     unfenced = [name for name in nodes if not config.has_power_fencing(name)]

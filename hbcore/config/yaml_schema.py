@@ -50,6 +50,7 @@ def build_schema() -> Schema:
         hbcore_yaml.TOP_LEVEL_KEYS,
         required=["schema"],
         schema={"enum": [int(hbcore_yaml.SCHEMA_VERSION), hbcore_yaml.SCHEMA_VERSION]},
+        name={"type": "string", "pattern": f"^{hbcore_yaml.TITLE_PATTERN.pattern}$"},
         profile=_choice(PROFILES),
         timing=_nullable(_record(hbcore_yaml.TIMING_KEYS, **dict.fromkeys(hbcore_yaml.TIMING_KEYS, _ref("duration")))),
         guard=_choice(hbcore_yaml.GUARD_CHOICES),

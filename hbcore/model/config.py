@@ -72,6 +72,7 @@ def has_errors(problems: Iterable[Problem]) -> bool:
     return any(problem.severity is Severity.ERROR for problem in problems)
 
 
+DEFAULT_CLUSTER = "linux-ha"  # heartbeat's default
 DEFAULT_FENCE_DELAY_NS = 10 * SECOND  # longer than a power switch or a management controller needs
 
 
@@ -858,6 +859,12 @@ class ClusterConfig(Struct, frozen=True):
     overrides: tuple[Override, ...] = ()
     is_never_paused: bool = False  # `vm_pauses: never`, which lets the watchdog of a virtual machine be proof
     pair_watchdog: str = ""  # path of a watchdog device that only a fenced pair uses; see `hbcore.model.watchdog`
+    label: str = ""  # `name` in hbcore.yaml. Unlike `cluster`, it is only displayed, and so may change at any time
+
+    @property
+    def display_name(self) -> str:
+        """The name by which people know the cluster."""
+        return self.label or self.cluster
 
     @property
     def storage_fenced_nodes(self) -> set[str]:
@@ -1060,7 +1067,7 @@ class ClusterConfig(Struct, frozen=True):
                 "alerts": [target.to for target in self.alerts],
                 "fencing": [(device.secrets, device.timeout_ns, device.reboot) for device in self.fencing],
                 **_omit_empty({"accepted-risks": self.accepted_risks, "pair-watchdog": self.pair_watchdog}),
-                **_omit_empty({"never-paused": self.is_never_paused}),
+                **_omit_empty({"never-paused": self.is_never_paused, "label": self.label}),
             }
         )
 

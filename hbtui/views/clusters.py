@@ -18,9 +18,9 @@ def build_row(name: str, source: StatusSource, incidents: IncidentList, is_curre
     fresh = source.is_fresh(view.now)
     if status is None:
         text = source.reason or format_message("tui-clusters-connecting")
-        return Row(
-            f"cluster:{name}", (title, cell("-", "muted"), (), (), cell(text, "warn" if source.reason else "muted"))
-        )
+        tone = "warn" if source.reason else "muted"
+        health = format_message("tui-health-unknown") if source.reason else "-"
+        return Row(f"cluster:{name}", (title, cell(health, tone), (), (), cell(text, tone)))
     health_label, tone = header.describe_health(source, view.now, incidents.conflicts)
     online = [node.state == "online" for node in status.nodes]
     started = [group.is_up for group in status.groups if group.target_state == "started"]

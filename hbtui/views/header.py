@@ -27,6 +27,7 @@ from hbtui.views.sparkline import TextRun
 _HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
 _BADGE_TONES = {"ok": "ok-badge", "warning": "warn-badge", "critical": "alarm", "unknown": "muted-badge"}
 SHOW_AGE_AFTER_S = 1.2
+OTHER_CLUSTERS_WIDE_WIDTH = 120  # from here on, there is room for a second name and the key
 MIN_GAP_WIDTH = 2  # minimum cells between the left and right parts of the top line
 
 
@@ -104,6 +105,7 @@ def render_top_line(
     glyphs: Glyphs,
     width: int,
     alarms: Sequence[Alarm] = (),
+    others: Cell = (),
 ) -> Cell:
     """Return the top line: verdict, cluster, counts and quorum, then the data's age, role, connected node and clock.
 
@@ -114,12 +116,13 @@ def render_top_line(
         glyphs: The glyph set.
         width: The available width, in cells.
         alarms: The alarms from comparing the nodes, which affect the verdict.
+        others: The result of `render_other_clusters`.
     """
     status = current.status
     state = _evaluate_state(current, now, alarms)
     fresh = current.is_fresh(now)
     left = [_Part(0, cell(f" {format_message(f'tui-health-{state}')} ", _BADGE_TONES[state]))]
-    right = []
+    right = [_Part(2, others)] if others else []
     if not fresh or current.age(now) >= SHOW_AGE_AFTER_S:
         text, tone = describe_freshness(current, now)
         if fresh:
@@ -127,7 +130,7 @@ def render_top_line(
         else:
             right.append(_Part(0, ((text, tone), (" ", "text"))))
     if status is not None:
-        left.append(_Part(1, cell(" " + truncate(status.cluster, max(12, width // 5), glyphs), "strong")))
+        left.append(_Part(1, cell(" " + truncate(status.display_name, max(12, width // 5), glyphs), "strong")))
         if fresh and (applying := format_applying(status)):
             left.append(_Part(1, cell(f"   {applying}")))
         nodes, groups, quorum = _render_counts(status, fresh=fresh)
@@ -138,6 +141,22 @@ def render_top_line(
         right.append(_Part(2, cell(format_message("tui-via", node=node) + " ", "muted")))
     right.append(_Part(7, cell(f" {format_time(wall_time)[:5]} ", "muted")))
     return _fit_parts(left, right, width)
+
+
+def render_other_clusters(unhealthy: Sequence[tuple[str, str]], key: str, glyphs: Glyphs, width: int) -> Cell:
+    """Return the marks of other saved clusters, given as (name, health state), for a top line of `width` cells.
+
+    `key` is the display name of the key that lists the clusters.
+    """
+    is_wide = width >= OTHER_CLUSTERS_WIDE_WIDTH
+    shown = unhealthy[: 2 if is_wide else 1]
+    marks = {"critical": glyphs.bad, "warning": glyphs.warn, "unknown": glyphs.unknown}
+    runs = [(f"{marks[state]} {truncate(name, 12, glyphs)} ", _HEALTH_TONES[state]) for name, state in shown]
+    if len(unhealthy) > len(shown):
+        runs.append((f"+{len(unhealthy) - len(shown)} ", "muted"))
+    if runs and key and is_wide:
+        runs += [(f" {key}", "key"), (f" {_('Clusters')} ", "text")]
+    return (*runs, (" ", "text")) if runs else ()
 
 
 class _Part(Struct, frozen=True, eq=False):
@@ -196,7 +215,7 @@ def render_history_line(status: ClusterStatus, live_health: str, wall_time: floa
     node = status.short_names.get(status.node, status.node)
     ago = formatting.format_duration(wall_time - status.at)
     text = format_message(
-        "tui-history-banner", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node
+        "tui-history-banner", at=format_datetime(status.at), ago=ago, cluster=status.display_name, node=node
     )
     return_hint = format_message("tui-history-keys", health=live_health)
     spare_width = width - text_width.display_width(text) - text_width.display_width(return_hint)
@@ -209,7 +228,7 @@ def render_tiny_line(source: StatusSource, now: float, alarms: Sequence[Alarm] =
     if status is None:
         return ((source.target, "text"), (" ", "text"), describe_freshness(source, now))
     health_label, tone = describe_health(source, now, alarms)
-    runs: list[TextRun] = [(health_label, tone), (" " + status.cluster, "strong")]
+    runs: list[TextRun] = [(health_label, tone), (" " + status.display_name, "strong")]
     if source.phase == "history":
         runs = [(f"{_('HISTORY')} {format_time(status.at)} ", "alarm"), *runs]
     if not source.is_fresh(now):

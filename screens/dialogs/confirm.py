@@ -159,7 +159,7 @@ class ConfirmDialog(ModalScreen[bool]):
         if self._given_name or not isinstance(preview, DraftResult) or not preview.deletes:
             return self._given_name
         if len(preview.deletes) > 1 and self.model.status is not None:
-            return self.model.status.cluster
+            return self.model.status.display_name
         return preview.display_names.get(preview.deletes[0], preview.deletes[0])
 
     @property
@@ -181,7 +181,7 @@ class ConfirmDialog(ModalScreen[bool]):
         if group:
             return [self.model.display_names.get(group, group), group]
         status = self.model.status
-        name = command.node or (status.cluster or status.node if status else "")
+        name = command.node or (status.display_name or status.node if status else "")
         return [self.model.short_name(name), name]
 
     @property
@@ -239,7 +239,7 @@ class ConfirmDialog(ModalScreen[bool]):
         self.set_class(self.model.glyphs.ascii, "-ascii")
         is_over_dialog = any(screen.is_modal and screen is not self for screen in self.app.screen_stack)
         self.set_class(is_over_dialog, "-opaque")  # otherwise two sets of borders and buttons would be visible
-        self.frame.border_subtitle = Content(self.model.status.cluster if self.model.status else "")
+        self.frame.border_subtitle = Content(self.model.status.display_name if self.model.status else "")
         if self._confirm_name or self.operation.undoes or isinstance(self.operation.command, Action):
             self.app.discard_typeahead()
         self.set_interval(0.2, self.tick)

@@ -65,6 +65,7 @@ class ClustersPage(InputView, TableView):
     def load_clusters(self) -> None:
         """Load the saved clusters from the settings file, and keep a feed for exactly those that are not displayed."""
         self.clusters = settings.load(self.path).clusters
+        self.app.watch_saved_clusters(self.clusters)
         wanted = {tuple(targets) for targets in self.clusters.values() if targets != self.current_targets}
         for targets in self.feeds.keys() - wanted:
             self.app.run_worker(self.feeds.pop(targets)[1].close(), exit_on_error=False)
@@ -90,7 +91,7 @@ class ClustersPage(InputView, TableView):
             is_current = targets == self.current_targets
             rows.append(clusters.build_row(name, model.live_source, model.live_incidents, is_current, view))
         if self.current_targets not in self.clusters.values():
-            name = self.model.status.cluster if self.model.status else format_message("tui-clusters-current")
+            name = self.model.status.display_name if self.model.status else format_message("tui-clusters-current")
             row = clusters.build_row(name, self.model.live_source, self.model.live_incidents, True, view)
             rows.insert(0, replace(row, key="cluster:"))  # a saved cluster may have the same name
         return rows

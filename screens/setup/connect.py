@@ -11,7 +11,12 @@ from hbtui.data.store import NO_DAEMON_CODES
 from hbtui.state.model import TOOL_NAME
 from hbtui.widgets.form import FormField
 from screens.dialogs.form import FieldError
-from screens.setup.flow import REMEMBER_FIELD, SUDO_FIELD, Flow, FormStep, list_targets, remember_cluster
+from screens.setup.flow import SUDO_FIELD, Flow, FormStep, list_targets, remember_cluster
+
+REMEMBER_FIELD = FormField(
+    "remember", "Remember as", "optional name",
+    help="Save the cluster under this name, to open it with `hbtui NAME` or from the list of clusters.",
+)  # fmt: skip
 
 
 class ConnectFlow(Flow):

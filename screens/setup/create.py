@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from hbcore.admin.provision.facade import CheckedPlan, SetupOptions, select_local_daemon
+from hbcore.admin.provision.facade import CheckedPlan, SetupOptions, find_name_error, select_local_daemon
 from hbcore.api.client.public import SUDO_PREFIX, ControlError, list_ssh_hosts
 from hbcore.api.requests.alert import AddAlertRecipient
 from hbcore.api.requests.base import ChangeRequest
@@ -18,11 +18,11 @@ from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
+from hbtui import settings
 from hbtui.views.formatting import split_names
 from hbtui.widgets.form import FormField
 from hbtui.widgets.form_fields import validate_ip_address
 from screens.setup.flow import (
-    REMEMBER_FIELD,
     SUDO_FIELD,
     FormStep,
     build_host_values,
@@ -54,8 +54,9 @@ def build_node_fields() -> list[FormField]:
         FormField("nodes", "Nodes", example="root@node1 root@node2", required=True, validate=validate_servers,
                   suggestions=list_ssh_hosts(),
                   help="Two or more [USER@]HOST[:PORT], separated by spaces."),
+        FormField("name", "Cluster name", example="shop", required=True, validate=find_name_error,
+                  help="Shown in headers, confirmations and alerts. `hbtui NAME` then opens the cluster."),
         SUDO_FIELD,
-        REMEMBER_FIELD,
         FormField("witnesses", "Witness", example="root@node3", advanced=True, validate=validate_hosts,
                   help="A further host that only votes. It gives two nodes a majority."),
         FormField("interfaces", "Heartbeat interfaces", "automatic", advanced=True,
@@ -117,6 +118,7 @@ class CreateClusterFlow(ProvisionFlow):
         return SetupOptions(
             servers=tuple(list_targets(values["nodes"], values["sudo"])),
             witnesses=tuple(list_targets(values["witnesses"], values["sudo"])),
+            cluster_name=values["name"],
             interfaces=tuple(split_names(values["interfaces"])),
             ping=values["ping"],
             overwrite=bool(values["overwrite"]),
@@ -128,7 +130,7 @@ class CreateClusterFlow(ProvisionFlow):
 
     def format_command(self) -> str:
         options = self.build_options()
-        pairs = [("witness", host) for host in options.witnesses]
+        pairs = [("cluster-name", options.cluster_name), *(("witness", host) for host in options.witnesses)]
         pairs += [*(("interface", name) for name in options.interfaces), ("ping", options.ping)]
         pairs += [("profile", options.profile)]
         flags = {"overwrite": options.overwrite, "sudo": bool(self.hosts.form.values["sudo"])}
@@ -182,5 +184,9 @@ class CreateClusterFlow(ProvisionFlow):
 
     def finish(self) -> None:
         targets = [select_local_daemon(target) for target in self.build_options().servers]
-        remember_cluster(self.app, self.hosts.form.values["remember"], targets)
+        name = self.hosts.form.values["name"]
+        if settings.load(settings.default_path()).clusters.get(name, targets) == targets:
+            remember_cluster(self.app, name, targets)
+        else:  # `hbctl --host NAME` must not lead to another cluster all of a sudden
+            self.app.notify(format_message("tui-create-not-saved", name=name), severity="warning")
         self.app.switch_cluster(targets, then="" if self._is_resumed else "group.add")

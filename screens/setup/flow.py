@@ -33,10 +33,6 @@ SUDO_FIELD = FormField(
     "sudo", "Use sudo", "run hbctl as root through sudo", kind="toggle",
     help="For a user other than root. sudo must not ask for a password.",
 )  # fmt: skip
-REMEMBER_FIELD = FormField(
-    "remember", "Remember as", "optional name",
-    help="Save the cluster under this name, to open it with `hbtui NAME` or from the list of clusters.",
-)  # fmt: skip
 
 
 def validate_hosts(text: str) -> str | None:

@@ -9,6 +9,7 @@ from hbcore.admin.metrics import http_server
 from hbcore.agents import output
 from hbcore.api import job_log, methods, sanitize
 from hbcore.api.client import transport
+from hbcore.api.client.user_settings import MAX_SETTINGS_BYTES
 from hbcore.api.server import connection, log_quota, server
 from hbcore.checker import protocol as checker
 from hbcore.checks import base, stream
@@ -35,7 +36,6 @@ from hbcore.host.storage import config_versions, secret_files
 from hbcore.model import heartbeat
 from hbcore.pacemaker import tools
 from hbcore.tunnel import proxy
-from hbtui import settings
 from hbtui.widgets import form
 from screens import filter_bar
 from tests.support.paths import ROOT
@@ -49,7 +49,7 @@ LIMITS = {
     "Nesting in `hbcore.yaml`": [yaml_tree.MAX_DEPTH],
     "A file of the keepalived import": [load.get_size_limit("/etc/keepalived/keepalived.conf")],
     "A node's `keepalived.conf` with its includes": [keepalived.MAX_FILES, keepalived.MAX_LINES, keepalived.MAX_DEPTH],
-    "`hbtui.conf`": [settings.MAX_FILE_BYTES],
+    "`hbtui.conf`": [MAX_SETTINGS_BYTES],
     "A recording for `hbctl replay`, uncompressed": [recording_format.MAX_UNCOMPRESSED_BYTES],
     "A file with alert URLs": [load.MAX_FILE_BYTES],
     "`/etc/hosts` or `/etc/services`": [values.MAX_HOSTS_CHARS],

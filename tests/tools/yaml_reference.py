@@ -117,6 +117,11 @@ def _format_seconds(seconds: float) -> str:
 def _render_top_level_table(config: ClusterConfig) -> str:
     rows = {
         "schema": (f"`{hbcore_yaml.SCHEMA_VERSION}`", REQUIRED, "The version of the file format"),
+        "name": (
+            "name",
+            "`cluster` in ha.cf",
+            "The cluster's name in headers, confirmations and alerts. It can be changed at any time",
+        ),
         "profile": (
             _format_literals(PROFILES),
             f"`{config.applied_defaults[0].profile}`",

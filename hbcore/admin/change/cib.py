@@ -96,6 +96,7 @@ class CibChange(Struct, frozen=True):
         deletes: The groups of which no resource remains.
         hazard: See `DraftResult.hazard`.
         operations: The operations that were on record when it was planned.
+        cluster: The name of the cluster.
     """
 
     group: str
@@ -111,6 +112,7 @@ class CibChange(Struct, frozen=True):
     deletes: Sequence[str] = ()
     hazard: Hazard | None = None
     operations: Sequence[OperationRecord] = ()
+    cluster: str = ""
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -130,6 +132,7 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
         deletes=list(change.deletes),
         base=change.digest,
         effects=list(change.effects),
+        cluster=change.cluster,
     )
     plan = ChangePlan(preview, lambda on_progress: asyncio.run(_apply_change(edit, change, context, on_progress)))
     return plan.add_hazard(change.hazard)
@@ -286,6 +289,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
         deletes,
         hazard,
         now.operations,
+        status.display_name,
     )
 
 

@@ -23,7 +23,7 @@ def find_hazard(draft: Changeset) -> Hazard | None:
         return None
     before, after = parse_draft(draft.before), parse_draft(draft.after)
     if draft.superseded or draft.lost_number:
-        return Hazard(message=make_message("hazard-forced-version"), name=after.cluster or "force")
+        return Hazard(message=make_message("hazard-forced-version"), name=after.display_name or "force")
     daemon = draft.rollout or find_daemon(draft.store.config_dir)
     if daemon is None:
         return None

@@ -22,6 +22,7 @@ from hbcore.model.config import has_errors
 
 # "*" stands for any key. A list stands for each of its items.
 _YAML_PATHS = (
+    "name",
     "pair_watchdog",
     "vm_pauses",
     "checks/*/secrets",

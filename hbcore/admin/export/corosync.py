@@ -60,7 +60,7 @@ def render_conf(conversion: Conversion, nodes: Sequence[str], arbiter: str, addr
         conversion.note(conversion.source.locate_directive("node"), "export-two-node")
     totem: _Section = [
         ("version", 2),
-        ("cluster_name", config.cluster),
+        ("cluster_name", config.display_name),
         ("transport", "knet"),
         ("crypto_cipher", "aes256"),
         ("crypto_hash", "sha256"),

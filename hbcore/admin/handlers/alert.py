@@ -25,7 +25,7 @@ from hbcore.admin.dispatch import (
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
 from hbcore.alerts import delivery
-from hbcore.alerts.compose import AlertMessage, DeliveryRequest
+from hbcore.alerts.compose import AlertFields, AlertMessage, DeliveryRequest, add_cluster_name
 from hbcore.api.client.pacemaker_launcher import is_service_running
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.alert import (
@@ -149,9 +149,9 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
     elif not targets:
         raise _make_unknown_error(target.to for target in configured)
     names = {delivery.format_location(target.location): name for name, target in _expand(targets, context)}
-    message = AlertMessage(
-        "", format_message("alert-test"), (format_message("alert-test-body", node=node),), time.time()
-    )
+    cluster = context.read_cluster_name()
+    title, body = add_cluster_name(format_message("alert-test"), cluster), format_message("alert-test-body", node=node)
+    message = AlertMessage("", str(title), (body,), time.time(), fields=AlertFields(cluster=cluster or None))
     results = [
         AlertRecipient(
             name=names.get(result.location, ""),

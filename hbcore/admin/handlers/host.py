@@ -74,6 +74,7 @@ def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescripti
     return NodeDescription(
         node=get_local_node_name(),
         cluster=config.cluster,
+        label=config.label,
         nodes=list(config.nodes),
         fenceable=list(config.fenceable_nodes),
         is_running=is_running,

@@ -25,8 +25,8 @@ from hbcore.api.schema.status import (
     ProtectionLevel,
     ReplicationState,
 )
-from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
+from hbcore.model.config import DEFAULT_CLUSTER
 from hbcore.model.replication import DiskState
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"

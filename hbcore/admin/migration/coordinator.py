@@ -65,7 +65,7 @@ def plan_migration(
     notes = [] if sequence.is_new(states) else [make_message("migration-note-resume")]
     if any(step == "commit" for step, _ in schedule):
         notes.append(make_message("migration-note-no-failover"))
-    preview = replace(_build_preview(COMMAND, schedule, notes), findings=findings)
+    preview = replace(_build_preview(COMMAND, schedule, notes), findings=findings, cluster=nodes.cluster_name)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         result = _run_schedule(nodes, states, schedule, absent, on_step, on_progress, begin)

@@ -39,6 +39,8 @@ from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.requests.nodes import AddNode, ReplaceNode
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.config.parsers.hbcore_yaml import parse_cluster_name
+from hbcore.messages import format_message
 
 __all__ = [
     "CheckState",
@@ -48,6 +50,7 @@ __all__ = [
     "ProvisionOutcome",
     "ProvisionSession",
     "SetupOptions",
+    "find_name_error",
     "select_local_daemon",
 ]
 
@@ -68,6 +71,11 @@ class CheckedPlan(Struct, frozen=True):
     plan: ProvisionPlan | None = None
     is_resumed: bool = False
     holders: Sequence[str] = ()
+
+
+def find_name_error(name: str) -> str | None:
+    """Return why a cluster cannot have this name, or None."""
+    return None if parse_cluster_name(name) == name else format_message("cluster-name-bad")
 
 
 def select_local_daemon(target: str) -> str:
@@ -128,8 +136,7 @@ class ProvisionSession:
         def build(hosts: list[Host]) -> CheckedPlan:
             plan = plan_setup(options, self._open_host, contextlib.ExitStack(), self._report)
             plan = replace(plan, findings=[f for f in plan.findings if f.code != "no-group"])  # it is asked for later
-            is_resumed = not options.overwrite and any("ha.cf" in host.files for host in hosts)
-            return replace(_summarize(plan, plan.nodes, ["address", "services"]), is_resumed=is_resumed)
+            return replace(_summarize(plan, plan.nodes, ["address", "services"]), is_resumed=not plan.is_new_cluster)
 
         return await self._call(lambda: self._check_access([*options.servers, *options.witnesses], build))
 

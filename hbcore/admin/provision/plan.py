@@ -79,6 +79,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
         summary: Where the keys come from, where the services run now, which copies are kept, and what a power loss
             would do.
         overlap: What to ask the user about a new group. The plan assumes "no".
+        is_new_cluster: No host has the configuration yet.
     """
 
     nodes: list[str]
@@ -88,6 +89,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     verify: Callable[[ProgressCallback, float], ProvisionOutcome]
     summary: list[Message] = []
     overlap: OverlapQuestion | None = None
+    is_new_cluster: bool = False
 
     @property
     def has_errors(self) -> bool:

@@ -59,6 +59,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
     Attributes:
         servers: The SSH targets of the nodes that run groups. The group prefers the first that runs its services.
         witnesses: The SSH targets of the nodes that only vote.
+        cluster_name: The name of a new cluster. One that exists keeps its own.
         address: The virtual IP, in haresources syntax.
         services: The group's other resources. A bare name may also be that of a systemd service.
         name: The group's display name.
@@ -73,6 +74,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
 
     servers: tuple[str, ...]
     witnesses: tuple[str, ...] = ()
+    cluster_name: str = ""
     address: str = ""
     services: tuple[str, ...] = ()
     name: str = ""
@@ -115,6 +117,10 @@ def plan_setup(
     if source in newcomers:
         findings = [_refuse_database(item) if item.code == NO_STORAGE_CODE else item for item in findings]
     findings += _warn_of_former_peers(hosts, newcomers)
+    # Another name does not make it another cluster, which --overwrite would replace.
+    if options.cluster_name not in ("", name := parse_draft(files).display_name):
+        args = {"name": name, "wanted": options.cluster_name}
+        findings.append(DoctorFinding(source.node, Severity.WARNING, "setup-name-kept", "fix-setup-name-kept", args))
     overlap = None
     if source in newcomers and (assumed := _find_assumed_exclusivity(options, files)):
         overlap = assumed.build_question(files)
@@ -155,6 +161,7 @@ def plan_setup(
         steps=steps,
         summary=summary,
         overlap=overlap,
+        is_new_cluster=source in newcomers,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
         verify=partial(_verify, hosts, parse_draft(files), options, added_watchdog),
     )
@@ -167,6 +174,8 @@ def _check_options(options: SetupOptions) -> None:
     for option, value in group_options.items():
         if value and not options.address and not options.services:
             raise ControlError("setup-no-group", option=option)
+    if options.cluster_name:
+        parse_option("--cluster-name", options.cluster_name, hbcore_yaml.parse_cluster_name)
     if options.address:
         parse_address(options.address)
     if options.ping:
@@ -256,6 +265,7 @@ def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOption
         name=options.name or _derive_group_name(services),
         profile=options.profile,
         exclusive=options.exclusive,
+        cluster_name=options.cluster_name,
     )
 
 

@@ -43,6 +43,7 @@ REPLACED_FIELDS = (
     "replicas",
     "version",
     "accepted_risks",
+    "label",
 )
 
 

@@ -73,12 +73,18 @@ from hbcore.api.client.peer_sessions import (
     resolve_node_target,
 )
 from hbcore.api.client.roll import RollChange, RollSession
-from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
+from hbcore.api.client.session import MANUAL_RETRY_CODES, ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.ssh_login import SHARED_CONNECTIONS
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
+from hbcore.api.client.user_settings import (
+    get_settings_path,
+    read_settings_file,
+    split_settings_lines,
+    split_settings_words,
+)
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
 from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
 from hbcore.api.schema.events import Period
@@ -96,6 +102,7 @@ __all__ = [
     "AFTER",
     "GROUP_OPTIONS",
     "INCONCLUSIVE_ERRORS",
+    "MANUAL_RETRY_CODES",
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
@@ -192,6 +199,7 @@ __all__ = [
     "get_config_dir",
     "get_fencing_state",
     "get_node_state",
+    "get_settings_path",
     "has_role",
     "is_check_url",
     "is_database_agent",
@@ -216,6 +224,7 @@ __all__ = [
     "parse_host",
     "parse_target",
     "query_node",
+    "read_settings_file",
     "recommend_survivor",
     "replace_invalid",
     "replay_records",
@@ -223,4 +232,6 @@ __all__ = [
     "save_last_command",
     "select_related_events",
     "split_parameters",
+    "split_settings_lines",
+    "split_settings_words",
 ]

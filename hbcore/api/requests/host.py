@@ -21,7 +21,8 @@ class NodeDescription(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         node: Its node name.
-        cluster: The cluster name in its configuration.
+        cluster: The `ClusterStatus.cluster` of its configuration.
+        label: Its `ClusterStatus.label`.
         nodes: The nodes in its configuration.
         fenceable: Those of them that have a fence device.
         is_running: hbcored is running there.
@@ -30,6 +31,7 @@ class NodeDescription(ApiStruct, frozen=True, kw_only=True):
 
     node: str
     cluster: str
+    label: str = ""
     nodes: list[str]
     fenceable: list[str] = []
     is_running: bool

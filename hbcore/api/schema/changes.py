@@ -128,6 +128,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         overlap: What a client should ask its user first, even if the preview has a refusal or errors; otherwise null.
         storage_fencing: What a client should offer its user first; otherwise null.
         details: Values specific to the request, which `hbctl --json` prints at the top level.
+        cluster: The name of the cluster, for a confirmation; "" if unknown.
     """
 
     command: str
@@ -148,6 +149,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     overlap: OverlapQuestion | None = None
     storage_fencing: FencingQuestion | None = None
     details: dict[str, Any] = {}
+    cluster: str = ""
 
     @property
     def has_restarts(self) -> bool:

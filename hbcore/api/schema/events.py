@@ -81,6 +81,7 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     replicas: list[ReplicaStatus] | None = None
     version: str | None = None
     accepted_risks: list[RiskAcceptance] | None = None
+    label: str | None = None
 
 
 class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):

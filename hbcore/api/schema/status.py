@@ -688,7 +688,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         api: The API version, as MAJOR.MINOR.
-        cluster: The name of the cluster.
+        cluster: What identifies the cluster: the `cluster` directive of ha.cf, or Corosync's `cluster_name`.
+        label: The `name` in hbcore.yaml, which is displayed instead and may change at any time; "" if there is none.
         node: The responding node, which took the snapshot.
         coordinator: Pacemaker's Designated Controller (DC). Null if there is none, and always with hbcored.
         generation: A number that changes with the state of the nodes and groups. It is not comparable between nodes.
@@ -748,6 +749,12 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     accepted_risks: list[RiskAcceptance] = []
     other_partitions: list[PartitionStatus] = []
     refusals: list[CommandRefusal] = []
+    label: str = ""
+
+    @property
+    def display_name(self) -> str:
+        """The name by which people know the cluster."""
+        return self.label or self.cluster
 
     @property
     def display_names(self) -> dict[str, str]:

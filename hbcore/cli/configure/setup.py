@@ -10,12 +10,14 @@ import click
 from msgspec.structs import replace
 
 from hbcore.cli.command import Invocation, action_options, argument, command, option
+from hbcore.cli.output import ask, print_notice
 from hbcore.messages import format_message
 from hbcore.model.timing import PROFILES
 
 
 @command
 @argument("servers", metavar="[USER@]NODE...", nargs=-1, required=True, help="help-setup-nodes")
+@option("--cluster-name", metavar="NAME", default="", help="help-setup-cluster-name")
 @option("--address", metavar="IP[/MASK[/DEVICE]]", default="", help="help-setup-address")
 @option("--service", "services", metavar="SERVICE", multiple=True, help="help-setup-service")
 @option("--name", metavar="NAME", default="", help="help-setup-name")
@@ -33,7 +35,7 @@ def setup(invocation: Invocation, profile: str | None, exclusive: str | None, **
     from hbcore.cli.changes import ask_exclusive
     from hbcore.cli.configure.provision import open_host, report_progress, run_plan
 
-    options = SetupOptions(profile=profile or "", exclusive=exclusive or "", **settings)
+    options = given = SetupOptions(profile=profile or "", exclusive=exclusive or "", **settings)
     if invocation.socket:
         raise click.UsageError(format_message("setup-no-socket"))
     if options.test_failover and not invocation.wait:
@@ -46,7 +48,19 @@ def setup(invocation: Invocation, profile: str | None, exclusive: str | None, **
 
         on_progress = partial(report_progress, invocation)
         plan = plan_setup(options, connect, channels, on_progress)
-        if answer := ask_exclusive(invocation, plan.overlap):
-            plan = plan_setup(replace(options, exclusive=answer), connect, channels, on_progress)
+        if plan.is_new_cluster and not (plan.has_errors or options.cluster_name or invocation.dry_run):
+            options = replace(options, cluster_name=_ask_cluster_name() if invocation.is_interactive else "")
+        options = replace(options, exclusive=ask_exclusive(invocation, plan.overlap) or options.exclusive)
+        if options != given:
+            plan = plan_setup(options, connect, channels, on_progress)
         announced = (format_message("setup-then-test"),) if options.test_failover else ()
         return run_plan(invocation, plan, announced=announced)
+
+
+def _ask_cluster_name() -> str:
+    """Ask until the answer is a valid name, or empty."""
+    from hbcore.config.parsers.hbcore_yaml import parse_cluster_name
+
+    while (name := ask(format_message("setup-ask-name"))) and parse_cluster_name(name) != name:
+        print_notice(format_message("cluster-name-bad"))
+    return name

@@ -196,7 +196,7 @@ def format_report(document: Report, coverage: HistoryCoverage, status: ClusterSt
     """Yield the lines of the report, not yet redacted or wrapped."""
     yield format_message(
         "report-title",
-        cluster=status.cluster,
+        cluster=status.display_name,
         since=format_datetime(document.since),
         until=format_datetime(document.until),
         node=status.node,

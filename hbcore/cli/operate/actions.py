@@ -34,7 +34,7 @@ from hbcore.api.schema.actions import (
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.command import DurationType, HbctlCommand, Invocation, action_options, argument, command, option
-from hbcore.cli.consent import ask_name
+from hbcore.cli.consent import announce_cluster, ask_name
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
@@ -329,10 +329,11 @@ def needs_confirmation(plan: ActionPlan) -> bool:
 def confirm_plan(plan: ActionPlan, action: Action, status: ClusterStatus) -> bool:
     """Show the plan and return whether the user confirms it. From level 3, that takes the name of its subject."""
     _print_plan(plan, status.display_names)
+    announce_cluster(status.display_name)
     if plan.level < NAME_LEVEL:
         is_confirmed = ask_yes_no(format_message("action-confirm"))
     else:
-        subject = action.group or action.node or plan.stopped_group or status.cluster or status.node
+        subject = action.group or action.node or plan.stopped_group or status.display_name or status.node
         name = subject if subject == action.node else status.display_names.get(subject, subject)
         is_confirmed = ask_name(name, subject)
     if not is_confirmed:

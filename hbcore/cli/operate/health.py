@@ -6,10 +6,15 @@ to stdout, even on errors, and the line's only "|" introduces the performance da
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import sys
 import time
 from collections.abc import Sequence
+from functools import partial
 from typing import Literal
 
+import click
 from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
@@ -17,20 +22,27 @@ from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_healt
 from hbcore.api.client.public import (
     INCONCLUSIVE_ERRORS,
     ApiClient,
+    ClientSession,
     ControlError,
+    Disconnected,
     Incident,
+    StatusUpdate,
     fetch_cluster_view,
     fetch_incidents,
 )
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.cli.command import Invocation, command
+from hbcore.cli.command import MAX_TIMEOUT_S, DurationType, Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.operate.metrics import query_as_viewer
-from hbcore.cli.output import EXIT_NO_DAEMON, print_json
+from hbcore.cli.output import EXIT_NO_DAEMON, print_json, print_notice
+from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.messages import format_message
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)
 STATE_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+DEFAULT_WAIT_S = 300.0  # enough for a server to reboot
+_FINAL_ERRORS = ("not-permitted", "api-mismatch")
+_MAX_DENIALS = 10  # of access to the socket, whose directory is private for a moment while hbcored starts
 
 
 class PerfDatum(Struct, frozen=True):
@@ -70,20 +82,24 @@ class NagiosResult(Struct, frozen=True):
 
 
 @command
-def health(invocation: Invocation) -> int:
+@option("--wait", is_flag=True, help="help-health-wait")
+@option("--timeout", "timeout_s", metavar="DURATION", type=DurationType(MAX_TIMEOUT_S), help="help-health-timeout")
+def health(invocation: Invocation, wait: bool, timeout_s: float | None) -> int:
     """Print the result of the check and return its state as the exit code.
 
     An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN. So is a daemon that has too many
     clients, and an answer that cannot be decoded, such as a state that a newer version has added.
     """
+    if timeout_s is not None and not wait:
+        raise click.UsageError(format_message("usage-timeout-needs-wait"))
 
-    async def check_health(client: ApiClient) -> NagiosResult:
-        status = await fetch_cluster_view(client, invocation.target or "", invocation.tool)
-        age_s = None if invocation.host else time.time() - status.at  # a remote host's clock may differ
-        return build_result(status, await fetch_incidents(client, status), age_s)
+    async def check() -> NagiosResult:
+        if wait and (result := await _wait_until_ok(invocation, timeout_s or DEFAULT_WAIT_S)):
+            return result
+        return await query_as_viewer(invocation, partial(_check_health, invocation))  # says why the wait has failed
 
     try:
-        result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))
+        result = invocation.run_until_interrupted(check())
     except ControlError as error:
         is_down = error.code not in INCONCLUSIVE_ERRORS and EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON
         result = NagiosResult(CRITICAL if is_down else UNKNOWN, str(error))
@@ -92,6 +108,55 @@ def health(invocation: Invocation) -> int:
     else:
         print(format_plugin_output(result), flush=True)
     return result.state
+
+
+async def _check_health(invocation: Invocation, client: ApiClient) -> NagiosResult:
+    status = await fetch_cluster_view(client, invocation.target or "", invocation.tool)
+    age_s = None if invocation.host else time.time() - status.at  # a remote host's clock may differ
+    return build_result(status, await fetch_incidents(client, status), age_s)
+
+
+async def _wait_until_ok(invocation: Invocation, timeout_s: float) -> NagiosResult | None:
+    """Follow the node's status, and return the first result that is OK, or None at the timeout.
+
+    The node may be booting, so a lost connection is reopened. The full check asks every node. It runs only when the
+    node's own status has no problem left, or other problems than before, since the merged view may explain them.
+
+    Raises:
+        ControlError: Waiting cannot help, as with a refused login.
+    """
+    prompt = get_host_key_prompt()
+    session = ClientSession(invocation.target, tool=invocation.tool, role="viewer", host_key_prompt=prompt)
+    previous: set[tuple[str, str]] | None = None
+    denials = 0
+    shown = ""
+
+    def report_progress(text: str) -> None:
+        nonlocal shown
+        if text != shown and sys.stderr.isatty() and not invocation.json:
+            print_notice(format_message("health-waiting", text=text))
+        shown = text
+
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout_s), contextlib.aclosing(session.stream_updates()) as updates:
+            async for update in updates:
+                if isinstance(update, Disconnected):
+                    denials = denials + 1 if update.code == "socket-not-permitted" else 0
+                    if update.retry_in_s is None or update.code in _FINAL_ERRORS or denials > _MAX_DENIALS:
+                        raise ControlError(update.code, update.text)
+                    previous = None
+                    report_progress(update.text)
+                if not isinstance(update, StatusUpdate) or session.client is None:
+                    continue
+                problems = {(item.code, item.subject) for item in evaluate_cluster_health(update.status).problems}
+                if problems and problems == previous:
+                    continue
+                with contextlib.suppress(ControlError):  # the session reports a lost connection
+                    if (result := await _check_health(invocation, session.client)).state == OK:
+                        return result
+                    previous = problems
+                    report_progress(result.text)
+    return None
 
 
 def build_result(status: ClusterStatus, incidents: Sequence[Incident], age_s: float | None) -> NagiosResult:

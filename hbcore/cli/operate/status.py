@@ -239,7 +239,7 @@ async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
     async for item in session.stream_updates():
         match item:
             case Connected(hello):
-                text = format_message("watch-connected", node=hello.node, cluster=hello.cluster)
+                text = format_message("watch-connected", node=hello.node)
                 _print_connection_event(invocation, "connected", text)
             case Disconnected(code, text, retry_s, _):
                 if previous is None or retry_s is None:

@@ -20,6 +20,7 @@ from hbcore.model.config import ClusterConfig, GuardMode
 from hbcore.model.timing import PROFILES
 
 KEYS = (
+    "name",
     "profile",
     *TIMING_KEYS,
     "auto_failback",
@@ -35,7 +36,7 @@ KEYS = (
     "udpport",
     "baud",
 )
-_YAML_KEYS = ("profile", "guard", "arp_replies", "pair_watchdog", "vm_pauses")  # at the top level of hbcore.yaml
+_YAML_KEYS = ("name", "profile", "guard", "arp_replies", "pair_watchdog", "vm_pauses")  # top level of hbcore.yaml
 _PROFILE_TIMERS = ("keepalive", "deadtime")  # a profile fixes these
 
 
@@ -66,6 +67,7 @@ class SettingsEditor(Struct):
         has_timers = any(values[key] for key in _PROFILE_TIMERS)
         return values | {
             **{key: format_time(getattr(config.timing, f"{key}_ns")) for key in TIMING_KEYS},
+            "name": config.display_name,
             "profile": values["profile"] or ("" if has_timers else "standard"),
             "auto_failback": "on" if config.auto_failback else "off",
             "guard": values["guard"] or GuardMode.AUTO.value,

@@ -23,11 +23,10 @@ from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ConfigLine, LocatedWord, ProblemReport, iter_lines
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.file_text import decode_text
-from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
+from hbcore.model.config import DEFAULT_CLUSTER, LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
 from hbcore.suggestions import find_closest
 
 MAX_RESPAWN_PROGRAMS = 16
-DEFAULT_CLUSTER = "linux-ha"  # heartbeat's default
 EXAMPLES = {
     **ha_cf_links.EXAMPLES,
     **ha_cf_ping.EXAMPLES,

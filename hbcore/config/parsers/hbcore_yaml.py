@@ -1,6 +1,7 @@
 """Parse hbcore.yaml, which holds the settings that heartbeat's three files cannot express.
 
     schema: 1
+    name: shop                             # only displayed
     profile: fast                          # standard, fast, vm or wan; or set individual timers:
     timing: {keepalive: 200ms, deadtime: 2, grace: 5, stop_allowance: 10}
     guard: auto                            # or required, off; blocks addresses whose lease has expired
@@ -89,6 +90,7 @@ from hbcore.model.timing import PROFILES
 SCHEMA_VERSION = "1"
 TOP_LEVEL_KEYS = (
     "schema",
+    "name",
     "profile",
     "timing",
     "guard",
@@ -198,6 +200,7 @@ class HbcoreYaml(Struct, frozen=True):
     untrusted_arp_line: int = 0  # the line of `arp_replies: untrusted`, or 0 if it is not set
     pair_watchdog: str = ""  # "" if it is off or not set
     is_never_paused: bool = False
+    name: str = ""
 
 
 @functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
@@ -247,7 +250,23 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
         arp_replies_line if arp_replies == "untrusted" else 0,
         _parse_pair_watchdog(entries.get("pair_watchdog"), report),
         parse_choice(entries, "vm_pauses", VM_PAUSES_CHOICES, report)[0] == "never",
+        _parse_name(entries.get("name"), report),
     )
+
+
+def parse_cluster_name(word: str) -> str | ParseFailure:
+    """Validate the cluster's name. It follows the rule for groups, because confirmations ask the user to type it."""
+    return word if TITLE_PATTERN.fullmatch(word) else make_failure("cluster-name-bad")
+
+
+def _parse_name(node: yaml.Node | None, report: ProblemReport) -> str:
+    if node is None:
+        return ""
+    name = parse_cluster_name(node.value if isinstance(node, yaml.ScalarNode) and not is_null(node) else "")
+    if isinstance(name, ParseFailure):
+        report.error(get_line(node), name.code)
+        return ""
+    return name
 
 
 def _parse_pair_watchdog(node: yaml.Node | None, report: ProblemReport) -> str:

@@ -118,6 +118,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
     status = ClusterStatus(
         api=API_VERSION,
         cluster=state.config.cluster,
+        label=state.config.label,
         node=state.node_name,
         coordinator=None,
         generation=engine.generation,

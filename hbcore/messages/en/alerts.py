@@ -4,6 +4,7 @@ from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
     # Notification texts
+    "alert-in-cluster": "{cluster}: {cause}",
     "alert-resolved": "[RESOLVED] {cause} (lasted {duration})",
     "alert-recurring": "[RECURRING] {cause}",
     "alert-more": "{cause} (and {count} more)",

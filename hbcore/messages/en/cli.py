@@ -5,7 +5,7 @@ from hbcore.messages.plural import Plural
 MESSAGES: dict[str, str] = {
     # Options and arguments
     "help-socket": "control socket of the daemon (default: hbcore.sock in HBCORE_RUNTIME or /run/hbcore)",
-    "help-host": "connect to another host over SSH",
+    "help-host": "connect to another host over SSH, or to a cluster that is saved in hbtui.conf",
     "help-json": "print JSON",
     "help-sudo": "run hbctl through sudo on the target host",
     "help-since": "start time: 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds",
@@ -189,6 +189,9 @@ MESSAGES: dict[str, str] = {
     "usage-nearest": "'{value}' is not recognized; did you mean {closest}?",
     "usage-invalid-choice": "'{value}' is not recognized; choose from {known}",
     "usage-socket-or-host": "use --socket or --host, not both",
+    "saved-cluster-needs-node": "{name} is a cluster, but this command acts on one node. Name the node, or give --host "
+    "one of: {targets}",
+    "saved-cluster-invalid": "the saved cluster {name} has an invalid node: {error}",
     "usage-scope": "'{value}' is not a valid scope; did you mean {closest}?",
     "usage-after": "--after must follow an --add",
     "usage-duration": "{value} is not a duration of up to {limit}: use a number and a unit, such as 90s, 10m or 1h",
@@ -324,6 +327,7 @@ MESSAGES: dict[str, str] = {
     "agent-parameter": "  {name} ({type})",
     "agent-parameter-default": "  {name} ({type}, default {default!r})",
     # Running commands
+    "action-cluster": "Cluster: {name}",
     "action-confirm": "Proceed? [y/N]",
     "action-type-name": "Type {name} to confirm:",
     "action-no-changes": "No changes were made.",
@@ -392,7 +396,7 @@ MESSAGES: dict[str, str] = {
     "show-warning": "  ! {text}",
     "show-undo": "undo: {command}",
     "show-outage": "down {time}",
-    "watch-connected": "connected to {node} of cluster {cluster}",
+    "watch-connected": "connected to {node}",
     "watch-retry": "Retrying in {seconds} s.",
     "watch-change": "{kind} {name}: {old} -> {new}",
 }

@@ -121,6 +121,8 @@ VALUES = {
     "characters)",
     "node-is-address": "{value} is an address, not a node name: use the output of `uname -n` on that node",
     "facility-bad": "unknown log facility {value}: use {closest} (lowercase)",
+    "cluster-name-bad": "the name of a cluster must start with a letter, and have up to 32 letters, digits, dots, "
+    "hyphens and underscores",
     "cluster-bad": "{value} is not a valid cluster name: use up to 64 letters, digits, dots and hyphens",
 }
 

@@ -26,10 +26,12 @@ MESSAGES: dict[str, str] = {
     "an intermediate timing first.",
     "example-config-set": "hbctl config set deadtime 2s\n"
     "hbctl config set profile vm\n"
+    "hbctl config set name shop\n"
     "hbctl config set auto_failback off\n"
     "hbctl config set deadtime --unset",
-    "help-config-set-key": "profile (standard, fast, vm or wan); the timers keepalive, warntime, deadtime, initdead, "
-    "deadping, grace, stop_allowance and fence_delay; auto_failback (on or off); ping; guard (auto, required or off); "
+    "help-config-set-key": "name (of the cluster); profile (standard, fast, vm or wan); the timers keepalive, "
+    "warntime, deadtime, initdead, deadping, grace, stop_allowance and fence_delay; auto_failback (on or off); ping; "
+    "guard (auto, required or off); "
     "arp_replies (trusted or untrusted); watchdog; pair_watchdog (a device, or off); vm_pauses (possible or never); "
     "logfile; debugfile; logfacility; udpport; or baud. With Pacemaker, a cluster property such as no-quorum-policy",
     "help-config-set-value": "the new value. Write a timer as 2s or 500ms. For ping, list the addresses of all ping "
@@ -164,7 +166,8 @@ MESSAGES: dict[str, str] = {
     "fail, or test another server. Edit the check in the same change, or remove it first.",
     "change-watchdog-armed": "The watchdog {device} is armed on {node}, and would reset it after a reload without "
     "that device. Stop hbcored on one node at a time, and make the change there with --local.",
-    "change-cluster-name": "The name of a running cluster ({name}) cannot be changed. Stop all nodes first.",
+    "change-cluster-name": "The `cluster` directive ({name}) identifies the heartbeats, and changes only while all "
+    "nodes are stopped. To rename a running cluster, use `hbctl config set name NAME`.",
     "change-voters": "The node list or the `quorum` setting differs from that of the running cluster ({nodes}). "
     "Change the nodes with `hbctl node add`, `remove` or `replace`, or abandon such a change with `hbctl node "
     "cancel`.",

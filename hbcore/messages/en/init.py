@@ -27,6 +27,7 @@ FILE_COMMENTS = {
     "deadtimes. `off`: it stays until it is moved manually. `failback` in hbcore.yaml overrides this per group.",
     "file-ha-node": "Cluster nodes. Each name must match that node's `uname -n`.",
     "file-yaml-pair-watchdog": "Once both nodes have a fence device, this watchdog resets a node that hangs.",
+    "file-yaml-name": "The name in headers, confirmations and alerts. It can be changed at any time.",
     "file-yaml-witness": "Witness nodes vote, but never run groups.",
     "file-keys": "The key that signs heartbeats. Anyone who has it can forge them, and so stop groups or run them "
     "twice. Keep it readable only by root, and copy it only over SSH. To rotate it on all nodes, run `hbctl cluster "

@@ -17,7 +17,11 @@ MESSAGES: dict[str, str] = {
     "help-limit": "show only the last N events (default 100, or 10 with --follow)",
     "help-health": "Give the verdict of `hbctl status` as an exit code. This is a Nagios plugin: it prints one line, "
     "and exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).",
-    "example-health": "hbctl health\nhbctl health --host nagios@node1",
+    "help-health-wait": "wait until the verdict is OK, also for a node that is still booting",
+    "help-health-timeout": "how long to wait before giving another verdict (default: 5m)",
+    "health-waiting": "waiting: {text}",
+    "usage-timeout-needs-wait": "--timeout needs --wait",
+    "example-health": "hbctl health\nhbctl health --host nagios@node1\nhbctl health --wait --timeout 10m",
     "help-metrics": "Print, write or serve Prometheus metrics.",
     "example-metrics": "hbctl metrics\nhbctl metrics --listen 127.0.0.1:9694",
     "help-report": "List past outages and the downtime of each group. The report is built from the history of "

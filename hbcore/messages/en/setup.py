@@ -8,12 +8,16 @@ MESSAGES: dict[str, str] = {
     "the cluster, enables and starts hbcored, and waits until the group runs.\n\nRepeat the command to resume it after "
     "an interruption. It changes nothing on a finished cluster, and replaces another cluster only with --overwrite.",
     "example-cluster-setup": "hbctl cluster setup root@node1 root@node2 --address 192.168.100.100 --service nginx\n"
-    "hbctl cluster setup --sudo node1 node2 --witness node3 --address 192.168.100.100 --test-failover",
+    "hbctl cluster setup --sudo node1 node2 --witness node3 --cluster-name shop",
     "help-setup-nodes": "The SSH targets of two or more nodes. The group prefers the one that already runs its "
     "services, or else the first.",
     "help-setup-address": "The virtual IP: an unused address that moves with the service.",
     "help-setup-service": "A service to run with the virtual IP: a systemd unit, a script or an OCF agent. It must be "
     "installed on all nodes. May be repeated, in start order.",
+    "help-setup-cluster-name": "The name of the cluster. At a terminal, setup asks for it.",
+    "setup-ask-name": "Name of the cluster, such as shop (Enter for none):",
+    "setup-name-kept": "the cluster exists, and keeps its name {name}",
+    "fix-setup-name-kept": "to rename it, run: hbctl config set name {wanted}",
     "help-setup-name": "The name of the group (default: that of the last service).",
     "help-setup-exclusive": "false if two copies of the services may run at once for a moment, which allows a fast "
     "failover without fencing. If that is not known, setup asks; in a script, it assumes true.",

@@ -19,6 +19,7 @@ MESSAGES: dict[str, str] = {
     "tui-setting-reset": "Restore the default of {key}",
     "tui-setting-empty": "Leave it empty to use the default.",
     "tui-setting-one-word": "Enter one value, without spaces or #",
+    "tui-setting-name": "The name of the cluster in headers, confirmations and alerts. A change stops nothing.",
     "tui-setting-profile": "A preset for the timers. The deadtime is 500 ms with standard, 100 ms with fast, 3 s with"
     " vm (for virtual machines), and 5 s with wan.",
     "tui-setting-keepalive": "The interval between heartbeats.",

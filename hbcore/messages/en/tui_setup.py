@@ -46,6 +46,7 @@ MESSAGES: dict[str, str] = {
     "tui-create-add-fence": "add and test {agent} for {node}",
     "tui-create-add-alert": "add the alert recipient",
     "tui-create-not-added": "Could not {step}: {error}. Try again from the dashboard.",
+    "tui-create-not-saved": "Another cluster is saved as {name}. To save this one too, open the list of clusters.",
     "tui-create-ready": "The cluster is running on {nodes}.",
     "tui-node-intro": "The new node needs the same release of hbtui, and must accept your SSH key. The cluster keeps "
     "running while it joins.",

@@ -55,12 +55,16 @@ def prepare_control_node(c: Cluster) -> Path:
     return directory
 
 
-def count_changes(c: Cluster, *options: str) -> int:
+def run_playbook(c: Cluster, *options: str) -> str:
     settings = ["LC_ALL=C.UTF-8", f"ANSIBLE_HOME={DIR}/home", "ANSIBLE_PIPELINING=1"]
     arguments = ["-i", f"{DIR}/inventory", "-e", f"staging_dir={DIR}/staging", *options, f"{DIR}/deploy.yml"]
     result = c.run("node2", "env", *settings, "ansible-playbook", *arguments, timeout=240)
     assert result.code == 0, result
-    (count,) = re.findall(r"changed=(\d+)", result.out)
+    return result.out
+
+
+def count_changes(output: str) -> int:
+    (count,) = re.findall(r"changed=(\d+)", output)
     return int(count)
 
 
@@ -78,10 +82,16 @@ def test_playbook_deploys_a_change_and_its_second_run_reports_none() -> None:
         directory = prepare_control_node(c) / "ha.d"
         for name, line in (("haresources", f"node2 {ADDED}/24/eth0\n"), ("ha.cf", "auto_failback off\n")):
             (directory / name).write_text((directory / name).read_text() + line)
-        assert count_changes(c, "--check") == 1
+        (directory / "secrets").mkdir(exist_ok=True)
+        (directory / "secrets/hook").write_text("http://127.0.0.1:9/hunter2\n")
+        (directory / "hbcore.yaml").write_text("schema: 1\nprofile: vm\nalerts: {to: [secrets/hook]}\n")
+        preview = run_playbook(c, "--check", "--diff")
+        print(preview)
+        assert count_changes(preview) == 1 and f"+node2 {ADDED}/24/eth0" in preview and "+auto_failback off" in preview
+        assert "hunter2" not in preview and AUTHKEYS.split()[-1] not in preview
         assert ADDED not in (c.directory("node1", "config") / "haresources").read_text()
-        assert count_changes(c) == 1
+        assert count_changes(applied := run_playbook(c)) == 1 and "auto_failback" not in applied
         until(lambda: f" {ADDED}/" in c.run("node2", "ip", "-o", "addr").out)
         for node in nodes:
             assert (c.directory(node, "config") / "ha.cf").read_text() == (directory / "ha.cf").read_text()
-        assert count_changes(c) == 0
+        assert count_changes(run_playbook(c, "--diff")) == 0

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -157,3 +158,38 @@ def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: 
             ]
     print(f"after the takeover: {min(delays):.1f} to {max(delays):.1f} s")
     assert max(delays) <= 5
+
+
+@pytest.mark.system
+def test_renamed_cluster_keeps_running_and_is_named_in_status_and_alerts(told: tuple[Cluster, Path]) -> None:
+    pair, inbox = told
+
+    def list_statuses() -> list[Any]:
+        return [json.loads(pair.hbctl(node, "status", "--json").out) for node in ("node1", "node2")]
+
+    def get_identity(status: Any) -> object:
+        nodes = [(node["incarnation"], node["config_digest"]) for node in status["nodes"]]
+        return status["cluster"], nodes, [(group["node"], group["epoch"]) for group in status["groups"]]
+
+    assert pair.hbctl("node1", "health", "--wait").code == 0
+    before, began = list_statuses(), time.time()
+    refused = pair.hbctl("node1", "config", "set", "name", "a:b", "--yes")
+    assert refused.code == 1 and "must start with a letter" in refused.err, refused
+    for name in ("no", "shop"):  # YAML would read the first as a boolean
+        assert (result := pair.hbctl("node2", "config", "set", "name", name, "--yes")).code == 0, result
+        assert [status["label"] for status in list_statuses()] == [name, name]
+    assert list(map(get_identity, list_statuses())) == list(map(get_identity, before))
+    events: Any = pair.call_api("node1", "events", since=began, limit=1000)
+    assert {event["kind"] for event in events} == {"config"}, events
+    assert pair.hbctl("node1", "status").out.startswith("Cluster shop: ")
+
+    assert pair.hbctl("node1", "alert", "test").code == 0
+    pair.power_off("node1")
+    until(lambda: all(titles(inbox, LOST)), DELIVERY_TIMEOUT_S)
+    late = pair.hbctl("node2", "health", "--wait", "--timeout", "1s")
+    assert late.code == 1 and LOST in late.out, late
+    pair.power_on("node1")
+    assert (result := pair.hbctl("node1", "health", "--wait")).code == 0, result
+    until(lambda: all(titles(inbox, "[RESOLVED] shop: ")), DELIVERY_TIMEOUT_S)
+    assert all(title.removeprefix("[RESOLVED] ").startswith("shop: ") for sent in titles(inbox, "") for title in sent)
+    assert {alert["cluster"] for alert in read_alerts(inbox) if alert["by"] == "hook"} == {"shop"}

@@ -67,7 +67,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
     with open_tui(admin) as tmux:
         tmux.click("Create a cluster")
         enter(tmux, "Nodes *", "alice@node1 alice@node2")
-        enter(tmux, "Remember as", "shop")
+        enter(tmux, "Cluster name *", "shop")
         tmux.click("^N Next")
         tmux.click("Trust until I quit")
         tmux.shows("Root privileges are required on node2")
@@ -103,7 +103,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.press("C-r")
         tmux.shows("y Apply", seconds=STEP_TIMEOUT_S)
         tmux.press_until("y", lambda screen: "y Apply" not in screen)
-        tmux.shows("2/2", "started", seconds=STEP_TIMEOUT_S)
+        tmux.shows(" shop ", "2/2", "started", seconds=STEP_TIMEOUT_S)
         assert until(admin.network.fetch_page, 60) == "node1"
         tmux.until(lambda screen: "Esc C" not in screen, STEP_TIMEOUT_S)
 
@@ -168,6 +168,7 @@ def test_setup_that_is_left_midway_resumes(admin: Workstation) -> None:
         for is_first in (True, False):
             tmux.click("Create a cluster")
             enter(tmux, "Nodes *", "node1 node2")
+            enter(tmux, "Cluster name *", "shop")
             tmux.click("^N Next")
             tmux.shows("No check has failed", seconds=STEP_TIMEOUT_S)
             tmux.click("Enter Next")

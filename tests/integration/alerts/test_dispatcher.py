@@ -339,7 +339,10 @@ def test_message_has_the_title_impact_and_next_action_of_the_incident() -> None:
     current = status(BOTH_UP, alarm("group-blocked", "web"), group="blocked")
     ((_, notification),) = IncidentCollector().observe(current, 60)
     message, incident = compose_alert(notification, current), notification.incident
-    assert incident is not None and message.title == incident.title.text
+    assert incident is not None and message.title == f"c: {incident.title.text}"
+    assert (
+        compose_alert(notification, msgspec.structs.replace(current, cluster="linux-ha")).title == incident.title.text
+    )
     for text in (incident.impact.text, incident.action.text.text, "hbctl group cleanup web"):
         assert any(text in line for line in message.lines)
 
@@ -527,7 +530,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
     assert (
-        by_hook["title"] == by_mail["title"] == coded("incident-node-lost", node="node1")
+        by_hook["title"] == by_mail["title"] == "c: " + coded("incident-node-lost", node="node1")
         and "delayed" in by_mail["text"]
     )
     assert by_hook["text"] and by_hook["type"] == "failure"

@@ -110,7 +110,8 @@ def test_service_that_is_restarted_at_once_is_reported_by_one_node(pair: Pair) -
     ((_, message),) = pair.sent
     name = pair.group.display_name
     assert message.fields == AlertFields(pair.build_status("node1").cluster, name, "node2", "failure", 1.5)
-    assert message.title == f"{name} failed on node2, and was down for at least 1.5 s" and message.kind == "failure"
+    assert message.title == f"shop: {name} failed on node2, and was down for at least 1.5 s"
+    assert message.kind == "failure"
     assert "it has exited" in message.lines[0]
 
 

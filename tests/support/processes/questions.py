@@ -1,4 +1,4 @@
-"""Run a program in a pseudo-terminal, answer its yes-or-no questions, and type `PASSWORD` if it asks for one."""
+"""Run a program in a pseudo-terminal, answer its questions, and type `PASSWORD` or `CLUSTER_NAME` on request."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from typing import NamedTuple
 PROMPT = "[y/N]"
 PASSWORD_PROMPT = re.compile(rb"(password( for [^:]+)?|Enter it again): ?\Z", re.IGNORECASE)
 PASSWORD = "s3cret-of-the-user"
+CLUSTER_NAME_PROMPT = b"(Enter for none): "
+CLUSTER_NAME = "shop"
 TIMEOUT_S = 300.0
 
 
@@ -58,6 +60,8 @@ def _run_dialog(
                     assert answer is not None, f"unexpected question: {output.decode()}"
                     os.write(leader, f"{answer}\n".encode())
                     answered += 1
+                elif output.endswith(CLUSTER_NAME_PROMPT):
+                    os.write(leader, f"{CLUSTER_NAME}\n".encode())
                 elif PASSWORD_PROMPT.search(output.rpartition(b"\n")[2]):
                     os.write(leader, f"{PASSWORD}\n".encode())
             code = process.wait(TIMEOUT_S)

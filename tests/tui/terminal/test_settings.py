@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.client.user_settings import MAX_SETTINGS_BYTES
 from hbtui import settings
 from screens.app import HbApp
 from tests.support.tui.terminal import fake_node
@@ -96,12 +97,12 @@ def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None
 
 def test_oversized_file_is_reported_and_never_rewritten(path: Path) -> None:
     path.parent.mkdir()
-    text = FILE.ljust(settings.MAX_FILE_BYTES, "#")
+    text = FILE.ljust(MAX_SETTINGS_BYTES, "#")
     path.write_text(text)
     assert settings.load(path).glyphs == "ascii"
     path.write_text(text + "#")
     (error,) = settings.load(path).errors
-    assert str(settings.MAX_FILE_BYTES) in error
-    with pytest.raises(OSError, match=str(settings.MAX_FILE_BYTES)):
+    assert str(MAX_SETTINGS_BYTES) in error
+    with pytest.raises(OSError, match=str(MAX_SETTINGS_BYTES)):
         settings.save(path, ["theme"], ["hbtui-light"])
     assert path.read_text() == text + "#"

@@ -7,7 +7,7 @@ import re
 import socket
 from contextlib import ExitStack
 from pathlib import Path
-from subprocess import run
+from subprocess import PIPE, Popen, run
 
 import pytest
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_resu
 from hbtui import text_mode
 from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
 from tests.support.api.memory_backend import sample_status
+from tests.support.cluster.queries import until
 from tests.support.tui.memory_cluster import degraded_status, healthy_status
 
 __all__ = ["runtime", "served"]
@@ -150,3 +151,24 @@ def test_missing_daemon_is_critical_and_usage_error_is_unknown(runtime: Path) ->
     assert check("--sockt", "x")[0] == 3
     code, output = check("--host", "-x@y")
     assert code == 3
+
+
+def test_wait_returns_when_a_status_arrives_that_is_ok(served: ServerThread) -> None:
+    served.cluster.current_status = status_with_peer("standby")
+    with Popen([*HBCTL, "health", "--wait"], env=served.env, stdout=PIPE, text=True) as process:
+        try:
+            until(lambda: any(client.subscribed for client in served.server._connections))
+            assert process.poll() is None
+            served.cluster.current_status = sample_status()
+            served.loop.call_soon_threadsafe(served.server.publish_status, sample_status())
+            assert process.communicate(timeout=60)[0].startswith("HBTUI OK") and process.returncode == 0
+        finally:
+            process.kill()
+
+
+def test_wait_ends_with_the_current_verdict_at_its_timeout(served: ServerThread, tmp_path: Path) -> None:
+    served.cluster.current_status = status_with_peer("standby")
+    result = served.hbctl("health", "--wait", "--timeout", "500ms")
+    assert result.returncode == WARNING and "standby" in result.stdout
+    assert served.hbctl("health", "--wait", "--timeout", "500ms", "--socket", f"{tmp_path}/x").returncode == CRITICAL
+    assert served.hbctl("health", "--timeout", "1s").returncode == UNKNOWN

@@ -28,7 +28,7 @@ from tests.support.tui.snapshots.roll import visit_roll
 from tests.support.tui.split_brain import build_comparison
 
 HOST_KEY = UnknownHostKey("node2", 22, "ssh-ed25519", "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s", "node2")
-FLOW_VALUES = {"nodes": "root@node1 root@node2", "host": "root@node4"}
+FLOW_VALUES = {"nodes": "root@node1 root@node2", "host": "root@node4", "name": "shop"}
 
 
 def build_overlap_question() -> OverlapQuestion:

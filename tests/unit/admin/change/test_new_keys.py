@@ -30,6 +30,7 @@ def build_status(peer_release: str) -> ClusterStatus:
     [
         ("groups: {db: {name: id, unfenced_disk: accept, resources: {app: {params: {id: 1}}}}}", set()),
         ("groups: {db: {id: db, late_mount: refuse}}", {"id", "late_mount"}),
+        ("name: shop", {"name"}),
         ("pair_watchdog: off\nvm_pauses: never", {"pair_watchdog", "vm_pauses"}),
         (f"checks: {{up: {{run: /bin/true, {SECRETS}}}}}", {"secrets"}),
         (f"groups: {{db: {{hooks: {{active: [{{run: /bin/true, {SECRETS}}}]}}}}}}", {"secrets"}),

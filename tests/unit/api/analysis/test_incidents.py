@@ -483,7 +483,7 @@ def test_any_alarm_of_a_peer_gives_an_incident_and_a_valid_alert() -> None:
         table, __ = update_notifications({}, observed, [incident], 1.0)
         msgspec.json.encode(table)
         for notification in update_notifications(table, observed, [incident], 1000.0)[1]:
-            assert compose_alert(notification, observed).title == incident.title.text
+            assert compose_alert(notification, observed).title == f"{observed.cluster}: {incident.title.text}"
 
 
 @pytest.mark.parametrize("language", ["C", "zh_CN.UTF-8"])
