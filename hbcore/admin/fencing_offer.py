@@ -75,18 +75,20 @@ def make_offer(old: ClusterConfig, new: ClusterConfig, group: GroupDef, context:
     """Ask the disks on all servers whether storage fencing can protect `group`, which `new` adds to `old`."""
     if new.fencing:
         return FencingOffer(obstacle=coded("fencing-offer-configured"))
-    devices = [FenceDevice(node, AGENT, follows_groups=True) for node in new.resource_nodes]
+    servers = new.nodes_to_fence
+    devices = [FenceDevice(node, AGENT, follows_groups=True) for node in servers]
     fenced = replace(new, fencing=complete_devices(devices, new.groups))
-    if not group.exclusive or not all(fenced.can_fence(node, group) for node in new.resource_nodes):
+    if not group.exclusive or not all(fenced.can_fence(node, group) for node in servers):
         return FencingOffer(obstacle=coded("fencing-offer-not-covered", group=group.display_name))
     rollout = None if context.local_only else find_daemon(context.config_dir)
     if rollout is None or rollout.local_node in new.witnesses:
         return FencingOffer(obstacle=coded("fencing-offer-no-daemon"))
     disks = fenced.fencing[0].reserved_disks
     request = InspectReservations(disks=list(disks))
-    peers = [node for node in new.resource_nodes if node != rollout.local_node]
+    peers = [node for node in servers if node != rollout.local_node]
     replies = query_peers(rollout, peers, request)
-    replies[rollout.local_node] = inspect_disks(request)
+    if rollout.local_node in servers:
+        replies[rollout.local_node] = inspect_disks(request)
     owners = {name: status.node for name, status in rollout.groups.items() if status.node}
     users = {owners[one.name] for one in old.groups if one.name in owners and old.list_reserving_nodes(fenced, one)}
     return judge_replies(disks, replies, users)
@@ -136,7 +138,7 @@ def add_devices(editor: GroupFileEditor, offer: FencingOffer, context: AdminCont
     """Add the devices that are safe to add now to the draft, and return the nodes whose devices must follow."""
     if offer.obstacle:
         raise ControlError("fencing-offer-refused", reason=offer.obstacle)
-    servers = editor.config.resource_nodes
+    servers = editor.config.nodes_to_fence
     for node in servers:
         editor.yaml = yaml_edit.set_data(editor.yaml, yaml_edit.find_fencing_path(editor.yaml, node), {"agent": AGENT})
     pair_watchdog.add_to_plan(editor, context)

@@ -21,7 +21,7 @@ def describe_release(config_dir: Path) -> list[Message]:
     """
     gated = unit_gates.read_unit_gates()
     config = load_config(config_dir).draft
-    configured = map_units(config.groups if config else (), AgentPaths(config_dir))
+    configured = map_units(config.list_groups_of(get_local_node_name()) if config else (), AgentPaths(config_dir))
     steps = [make_message("gates-step-remove", unit=name) for name in gated]
     for name, unit in query_units([*gated, *configured.values()]).items():
         if unit_gates.is_disk_unit(name):  # such a unit usually cannot be enabled, so only its mount matters

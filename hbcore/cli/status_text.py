@@ -448,7 +448,7 @@ def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Color
 def format_group_details(status: ClusterStatus, group: GroupStatus, colorize: Colorizer) -> list[str]:
     """Return the lines of `hbctl group show`."""
     alarms = [alarm for alarm in status.all_alarms if alarm.subject == group.name]
-    notes = filter(None, (_format_preference(group), _format_exclusivity(group)))
+    notes = filter(None, (_format_preference(group), _format_excluded(group), _format_exclusivity(group)))
     return [
         *format_groups(status, [group], colorize),
         *(f"  {note}" for note in notes),
@@ -663,6 +663,10 @@ def _format_preference(group: GroupStatus) -> str:
         return format_message("show-home", node=group.home)
     nodes = format_message("show-preferred-separator").join(group.prefer)
     return format_message("show-preferred", nodes=nodes) if nodes else ""
+
+
+def _format_excluded(group: GroupStatus) -> str:
+    return format_message("show-excluded", nodes=", ".join(group.excluded_nodes)) if group.excluded_nodes else ""
 
 
 def _format_exclusivity(group: GroupStatus) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from msgspec import Struct, field
+from msgspec import UNSET, Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
@@ -102,11 +102,14 @@ def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterCo
 
     _check_group_lines(parsed, nodes, witnesses, resources_report)
     options = _index_group_options(parsed, yaml_report)
+    servers = [name for name in nodes if name not in witnesses]
     preferences = []
     for line in parsed.groups:
-        prefer = options[line.name].prefer if nodes_valid and line.name in options else ()
-        preferences.append(members.build_preference_order(line.node, prefer, nodes, witnesses, yaml_report))
-    groups = _build_groups(parsed, preferences, options, resources_report, yaml_report)
+        own = options[line.name] if nodes_valid and line.name in options else GroupOptions(line.name)
+        preferences.append(members.build_preference_order(line.node, own, nodes, witnesses, yaml_report))
+    if not parsed.ha_cf.has_invalid_node_line:
+        _check_drbd_nodes(parsed.groups, preferences, servers, resources_report)
+    groups = _build_groups(parsed, preferences, servers, options, resources_report, yaml_report)
 
     has_failed = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_failed:  # otherwise the timers or the group count may be wrong
@@ -180,7 +183,6 @@ def _check_group_lines(
     # An incomplete node list would cause a follow-up error for every group.
     if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
         _check_group_nodes(parsed.groups, nodes, witnesses, report)
-        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], report)
     _check_addresses(parsed, report)
     check_source_addresses(parsed.groups, report)
     _check_name_collisions(parsed.groups, report)
@@ -191,13 +193,14 @@ def _check_group_lines(
 def _build_groups(
     parsed: ParsedFiles,
     preferences: Sequence[tuple[str, ...]],
+    servers: Sequence[str],
     options: dict[str, GroupOptions],
     resources_report: ProblemReport,
     yaml_report: ProblemReport,
 ) -> tuple[GroupDef, ...]:
     """Combine each line of haresources with its node order and options, and check the groups against each other."""
     groups = tuple(
-        _build_group(g, prefer, options.get(g.name), yaml_report)
+        _build_group(g, prefer, servers, options.get(g.name), yaml_report)
         for g, prefer in zip(parsed.groups, preferences, strict=True)
     )
     groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
@@ -240,6 +243,7 @@ def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:
 def _build_group(
     group: GroupLine,
     prefer: tuple[str, ...],
+    servers: Sequence[str],
     options: GroupOptions | None,
     report: ProblemReport,
 ) -> GroupDef:
@@ -265,6 +269,7 @@ def _build_group(
         SourceLocation("haresources", group.line),
         title=options.title,
         id=options.id,
+        excluded=tuple(sorted(set(servers).difference(prefer))) or UNSET,
         hooks=options.hooks,
         takeover_delay_ns=MANUAL_TAKEOVER if failover.word == "manual" else failover.delay_ns,
         failback=failback.word != "manual" if failback.word else None,
@@ -448,12 +453,15 @@ def _check_group_nodes(
                 break
 
 
-def _check_drbd_nodes(groups: Sequence[GroupLine], resource_nodes: Sequence[str], report: ProblemReport) -> None:
-    """Reject a DRBD resource if more than two nodes run groups: the replication rules know only one peer."""
-    for group in groups if len(resource_nodes) > members.MIN_RESOURCE_NODES else ():
+def _check_drbd_nodes(
+    groups: Sequence[GroupLine], preferences: Sequence[tuple[str, ...]], servers: Sequence[str], report: ProblemReport
+) -> None:
+    """Reject a DRBD resource if more than two nodes may run its group: the replication rules know only one peer."""
+    for group, prefer in zip(groups, preferences, strict=True):
+        nodes = [node for node in servers if node in prefer]
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
-            if resource.drbd_resource:
-                report.error(line, "drbddisk-node-count", name=resource.drbd_resource, nodes=", ".join(resource_nodes))
+            if resource.drbd_resource and len(nodes) > members.MIN_RESOURCE_NODES:
+                report.error(line, "drbddisk-node-count", name=resource.drbd_resource, nodes=", ".join(nodes))
 
 
 def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:

@@ -1,7 +1,7 @@
 """Validate the node list, and derive the witnesses and each group's order of preferred nodes.
 
-This module applies `witness` and `prefer` from hbcore.yaml to the nodes of ha.cf, and checks that the number of nodes
-and their links are suitable for majority voting. Each problem is reported once, without follow-up errors.
+This module applies `witness`, `nodes` and `prefer` from hbcore.yaml to the nodes of ha.cf, and checks that the number
+of nodes and their links are suitable for majority voting. Each problem is reported once, without follow-up errors.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
+from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.model.config import LinkConfig, Media
 from hbcore.model.heartbeat import GROUP_BYTES, MAX_NODES, max_groups
@@ -74,26 +75,44 @@ def resolve_witnesses(entries: Sequence[LocatedWord], nodes: Sequence[str], repo
 
 
 def build_preference_order(
-    preferred_node: str,
-    prefer: Sequence[LocatedWord],
-    nodes: Sequence[str],
-    witnesses: Sequence[str],
-    report: ProblemReport,
+    preferred_node: str, options: GroupOptions, nodes: Sequence[str], witnesses: Sequence[str], report: ProblemReport
 ) -> tuple[str, ...]:
     """Return the nodes that may run a group, most preferred first.
 
-    The node from haresources comes first, then the nodes in `prefer`, then the other non-witness nodes in ha.cf order.
+    The node from haresources comes first, then the nodes in `prefer`, then the other permitted ones in ha.cf order.
     """
-    for index, entry in enumerate(prefer):
+    permitted = _list_permitted_nodes(preferred_node, options, nodes, witnesses, report)
+    for index, entry in enumerate(options.prefer):
         if entry.word not in nodes:
             report_unknown_node(entry.word, nodes, entry.line, report)
         elif entry.word in witnesses:
             report.error(entry.line, "prefer-witness", node=entry.word)
+        elif entry.word not in permitted:
+            report.error(entry.line, "prefer-excluded", node=entry.word)
         elif entry.word == preferred_node and index:
             report.warning(entry.line, "prefer-first-node", node=preferred_node)
-    return tuple(
-        dict.fromkeys((preferred_node, *(entry.word for entry in prefer), *(n for n in nodes if n not in witnesses)))
-    )
+    return tuple(dict.fromkeys((preferred_node, *(entry.word for entry in options.prefer), *permitted)))
+
+
+def _list_permitted_nodes(
+    preferred_node: str, options: GroupOptions, nodes: Sequence[str], witnesses: Sequence[str], report: ProblemReport
+) -> list[str]:
+    """Return the servers in a group's `nodes`, or all servers if that key is absent or names too few."""
+    servers = [node for node in nodes if node not in witnesses]
+    if not options.nodes_line:
+        return servers
+    for entry in options.nodes:
+        if entry.word not in nodes:
+            report_unknown_node(entry.word, nodes, entry.line, report)
+        elif entry.word in witnesses:
+            report.error(entry.line, "prefer-witness", node=entry.word)
+    names, group = {entry.word for entry in options.nodes}, options.title or options.group
+    if len(names) < MIN_RESOURCE_NODES:
+        report.error(options.nodes_line, "nodes-too-few", group=group)
+        return servers
+    if preferred_node in servers and preferred_node not in names and names.issubset(servers):
+        report.error(options.nodes_line, "nodes-omit-preferred", group=group, node=preferred_node)
+    return [node for node in servers if node in names]
 
 
 def check_name_room(nodes: Sequence[LocatedWord], group_count: int, report: ProblemReport) -> None:

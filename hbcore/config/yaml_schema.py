@@ -97,6 +97,7 @@ def _build_group() -> Schema:
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
         id=_SCALAR,
+        nodes=_ref("nodes"),
         prefer=_ref("nodes"),
         prefers_apart=_one_or_list(_SCALAR),
         starts_after=_one_or_list(_SCALAR),

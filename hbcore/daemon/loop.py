@@ -69,6 +69,7 @@ from hbcore.daemon.tasks import DaemonTasks
 from hbcore.daemon.uptime import Uptimes
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.history.event_log import EventLog
 from hbcore.history.recorder import EngineRecorder
@@ -440,9 +441,14 @@ class DaemonLoop:
         active = {group.name: group.definition.display_name for group in state.groups.values()}
         self._event_log.set_groups(active | state.config.display_names)
 
+    def _list_own_groups(self) -> list[Group]:
+        """Return the groups that this node is not excluded from. It may use the others' units for something else."""
+        state = self._engine.state
+        return [group for group in state.groups.values() if not state.ignores(group)]
+
     def _follow_definitions(self) -> None:
         """Adapt the components to the active definitions, which any step may change, before its effects run."""
-        active = [group.definition for group in self._engine.state.groups.values()]
+        active = [group.definition for group in self._list_own_groups()]
         if active != self._active_definitions:
             self._distribute_definitions()
             self._tasks.spawn(self._interfaces.refresh())
@@ -454,8 +460,9 @@ class DaemonLoop:
     def _distribute_definitions(self) -> None:
         """Set up what the active and the configured definitions need, and release what neither does."""
         state = self._engine.state
-        self._active_definitions = [group.definition for group in state.groups.values()]
-        definitions = [definition for group in state.groups.values() for definition in group.definitions]
+        groups = self._list_own_groups()
+        self._active_definitions = [group.definition for group in groups]
+        definitions = [definition for group in groups for definition in group.definitions]
         self._network.set_definitions(definitions)
         self._directors.set_definitions(definitions)
         self._unit_gates.set_definitions(definitions)
@@ -610,7 +617,7 @@ class DaemonLoop:
         """Release the systemd units of removed resources. A running group keeps its old definition until it stops."""
         state = self._engine.state
         while not state.is_witness:
-            definitions = (definition for group in state.groups.values() for definition in group.definitions)
+            definitions = (definition for group in self._list_own_groups() for definition in group.definitions)
             await self._runner.release_unused_units(r for definition in definitions for r in definition.resources)
             await sleep_until_tick(HOST_POLL_INTERVAL_S)
 

@@ -567,8 +567,9 @@ def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> None:
-    """Remove a pin whose node is no longer a member. It would move the group if a node of that name ever joined."""
-    if state.pinned_node(group.name) not in state.config.nodes:
+    """Remove a pin whose node is excluded or no longer a member. It would move the group if that node ever joined."""
+    node = state.pinned_node(group.name)
+    if node not in state.config.nodes or (group.definition.excludes(node) and not state.is_outdated):
         state.withdraw_override(PinOverride, group.name, now_ns)
 
 
@@ -599,6 +600,8 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif state.is_omitted(group.name):
         _stop_unowned(state, group, Blocker.OMITTED, now_ns)
+    elif group.definition.excludes(state.node_name):
+        _stop_unowned(state, group, Blocker.EXCLUDED, now_ns)
     elif not home.permits(state, group, state.node_name, now_ns):
         _stop_unowned(state, group, Blocker.NOT_HOME, now_ns)
     elif group.exclusive and delayed_takeover.is_waiting(state, group, now_ns):
@@ -740,7 +743,7 @@ def _release(state: EngineState, group: Group, now_ns: int, *, is_handover: bool
 
 def queue_hooks(state: EngineState, group: Group) -> None:
     """Queue the hooks for the group's current state on this node, unless that has been done."""
-    if group.configured.hooks and not state.is_witness:
+    if group.configured.hooks and state.node_name in group.configured.prefer:
         # With `all_fail: keep`, a failed check only ranks the node last, like a weighted one in keepalived.
         fault = _has_fault(group, counts_checks=group.definition.all_fail is AllFail.STOP)
         group.hooks.follow(group.lifecycle, group.configured.hooks, fault=fault, leaving=state.membership.leaving)

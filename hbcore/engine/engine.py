@@ -10,6 +10,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
+from itertools import filterfalse
 
 from msgspec.structs import replace
 
@@ -428,7 +429,7 @@ class Engine:
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
         """The group definitions in effect, which determine what is monitored and guarded. Empty on a witness."""
-        groups = () if self.state.is_witness else self.state.groups.values()
+        groups = () if self.state.is_witness else filterfalse(self.state.ignores, self.state.groups.values())
         return tuple(group.definition for group in groups if not (group.is_removed and group.phase is GroupPhase.IDLE))
 
     def next_deadline(self) -> int:
@@ -494,6 +495,8 @@ class Engine:
         not_after_ns = now_ns + self.state.lease.lease_ns
         actions: list[RunOperation | AnnounceAddress] = []
         for group in awake:
+            if self.state.ignores(group):  # this node may lack the agents, so whatever has asked for a probe gets none
+                group.lifecycle.skip_probe()
             may_start = (
                 group.phase is GroupPhase.STARTING
                 and group.ownership.is_persisted(self._completed_persist_seq, now_ns)

@@ -44,7 +44,11 @@ def configure_groups(state: EngineState, now_ns: int) -> None:
     state.groups.clear()
     for definition in state.config.groups:
         group = previous.pop(definition.name, None) or _create_added_group(state, definition, now_ns)
+        was_ignored = state.ignores(group)
         group.configure(definition, now_ns)
+        if was_ignored and not state.ignores(group):  # the first report of the new digest must not say "stopped"
+            for entry in group.lifecycle.resources:
+                entry.postpone_probe(now_ns)
         state.groups[group.name] = group
     for group in previous.values():
         group.mark_removed(state.config.resource_nodes, now_ns)

@@ -266,6 +266,14 @@ class EngineState:
         """The peers that are not witnesses."""
         return [peer for name, peer in self.peers.items() if name not in self.config.witnesses]
 
+    def ignores(self, group: Group) -> bool:
+        """True if this node only votes on the group, because it is excluded and has nothing of it left to stop.
+
+        Admission ensures the latter, except on a node that was changed with `--local` or has skipped versions.
+        """
+        is_excluded = group.definition.excludes(self.node_name)
+        return is_excluded and not any(entry.may_run for entry in group.lifecycle.resources)
+
     @property
     def majority(self) -> int:
         """The number of votes needed for quorum: more than half of all nodes, or 1 while quorum is forced."""
@@ -411,7 +419,7 @@ class EngineState:
             return True
         if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
             return True
-        if peer.name in self.config.witnesses or peer.left:
+        if peer.name in self.config.witnesses or group.definition.excludes(peer.name) or peer.left:
             return False
         if report is not None and report.digest == group.digest:
             return False

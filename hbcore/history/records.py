@@ -8,6 +8,7 @@ Formats:
     2. A Pacemaker resource has an `address`. The archives are new.
     3. The layout of a status has `refusals`.
     4. A status has a `label`.
+    5. A group has `excluded_nodes`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from hbcore.model import stored_format
 T = TypeVar("T")
 EventSelector = Callable[[float, str], bool]  # is given the time and the node of an event
 
-FORMAT = 4
+FORMAT = 5
 _FORMAT_PREFIX = re.compile(rb'\{"format":(\d{1,9}),')
 _PREFIX_BYTES = 32
 _ADDRESS_AGENTS = (":IPaddr2", ":IPaddr", ":IPv6addr")
@@ -45,7 +46,12 @@ def _add_addresses(record: Any) -> Any:
     return record
 
 
-MIGRATIONS: stored_format.Migrations = {1: _add_addresses, 2: stored_format.keep, 3: stored_format.keep}
+MIGRATIONS: stored_format.Migrations = {
+    1: _add_addresses,
+    2: stored_format.keep,
+    3: stored_format.keep,
+    4: stored_format.keep,
+}
 
 
 class _EventOrigin(msgspec.Struct, gc=False):

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Literal
 
-from msgspec import Struct, msgpack
+from msgspec import UNSET, Struct, UnsetType, msgpack
 from msgspec.structs import replace
 
 from hbcore.model.override import Override
@@ -501,7 +501,7 @@ class GroupDef(Struct, frozen=True):
     """The definition of a resource group. Its resources run on one node, start in order and stop in reverse order.
 
     Attributes:
-        prefer: The preferred nodes, best first.
+        prefer: The nodes that may run it, best first.
         exclusive: True if the group must never run on two nodes at once; False if a short overlap is harmless
             (docs/design/index.md#guarantees).
         exclusive_reason: Message code that explains `exclusive`: "weight-known-light", "weight-unknown-agent",
@@ -515,6 +515,8 @@ class GroupDef(Struct, frozen=True):
         prefers_apart: Groups whose node it avoids.
         starts_after: Groups that must be running before it starts.
         disabled: The first disabled resource and all that follow it. They are not in `resources`, so they never run.
+        excluded: The servers that its `nodes` in hbcore.yaml omit, sorted. It is unset if there are none, so that
+            the records of such a group are encoded as in every earlier release.
     """
 
     name: str
@@ -543,6 +545,11 @@ class GroupDef(Struct, frozen=True):
     accepts_hidden_files: bool = False  # a new disk need not have the files that are on its mount point
     accepts_late_mount: bool = False  # a service may precede a mount
     id: str = ""  # as written in hbcore.yaml, so it may be empty; see `hbcore.model.group_identity`
+    excluded: tuple[str, ...] | UnsetType = UNSET
+
+    def excludes(self, node: str) -> bool:
+        """True if `node` is a server that may not run the group, and need not have its software or its disks."""
+        return self.excluded is not UNSET and node in self.excluded
 
     @property
     def display_name(self) -> str:
@@ -666,6 +673,7 @@ class GroupDef(Struct, frozen=True):
                         "accept-unfenced-disk": self.accepts_unfenced_disk,
                         "accept-local-data": self.accepts_local_data,
                         "id": self.id,
+                        "excluded-nodes": self.excluded,
                     }
                 ),
             }
@@ -975,20 +983,37 @@ class ClusterConfig(Struct, frozen=True):
 
     @property
     def nodes_without_fencing(self) -> tuple[str, ...]:
-        """The nodes that may run groups and have no fence device."""
-        return tuple(node for node in self.resource_nodes if node not in self.fenceable_nodes)
+        """The `nodes_to_fence` that have no fence device."""
+        return tuple(node for node in self.nodes_to_fence if node not in self.fenceable_nodes)
+
+    @property
+    def nodes_to_fence(self) -> tuple[str, ...]:
+        """The servers, except those that the cluster's exclusive groups all exclude."""
+        exclusive = [group for group in self.groups if group.exclusive]
+        return tuple(
+            node for node in self.resource_nodes if not (exclusive and all(one.excludes(node) for one in exclusive))
+        )
+
+    def list_unfenced_nodes(self, group: GroupDef) -> tuple[str, ...]:
+        """Return the nodes that may run the group and have no fence device."""
+        return tuple(node for node in self.nodes_without_fencing if not group.excludes(node))
 
     @property
     def resource_nodes(self) -> tuple[str, ...]:
         """The nodes that may run groups: all except witnesses."""
         return tuple(node for node in self.nodes if node not in self.witnesses)
 
+    def list_groups_of(self, node: str) -> tuple[GroupDef, ...]:
+        """Return the groups whose software and disks `node` needs."""
+        return () if node in self.witnesses else tuple(group for group in self.groups if not group.excludes(node))
+
     def list_secret_files(self, node: str) -> tuple[str, ...]:
         """Return the paths of the secret files that `node` needs. A witness needs none."""
         if node in self.witnesses:
             return ()
         paths = [path for device in self.fencing for _, path in device.secrets]
-        paths += [path for group in self.groups for path in group.secret_files]
+        for group in self.groups:  # any server may have to supply a shared secret to another
+            paths += [path for path in group.secret_files if is_shared_secret(path) or not group.excludes(node)]
         paths += [target.to for target in self.alerts if is_shared_secret(target.to)]
         return tuple(dict.fromkeys(paths))
 

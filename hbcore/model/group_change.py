@@ -23,14 +23,21 @@ def get_kind(resource: Resource) -> str:
     return resource.address.ip if resource.address else resource.base_kind
 
 
+def list_dropped_nodes(old: GroupDef, new: GroupDef) -> list[str]:
+    """Return the nodes that may run `old`, and that `new` excludes. Leaving the cluster does not count."""
+    return [node for node in old.prefer if new.excludes(node)]
+
+
 def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:
     """Return the groups that must run nowhere when the definitions change (docs/design/configuration.md#two-versions).
 
     Votes and leases protect a group under one first resource and one value of `exclusive`. They do not protect a
-    resource that moves to another group. The result has the sorted `GroupDef.name` of both old and new groups.
+    resource that moves to another group. A node that is dropped from a group never probes it again, so it must not be
+    able to start it until then. The result has the sorted `GroupDef.name` of both old and new groups.
     """
-    exclusive = {group.name: group.exclusive for group in old}
-    names = {group.name for group in new if exclusive.get(group.name, group.exclusive) != group.exclusive}
+    before = {group.name: group for group in old}
+    kept = ((before[group.name], group) for group in new if group.name in before)
+    names = {now.name for was, now in kept if was.exclusive != now.exclusive or list_dropped_nodes(was, now)}
     for (source, removed), (target, added) in product(_list_missing(old, new), _list_missing(new, old)):
         if source.name != target.name and _may_be_move(source, removed, target, added):
             names |= {source.name, target.name}
@@ -125,15 +132,17 @@ def is_structural(old: Iterable[GroupDef], new: Iterable[GroupDef]) -> bool:
 
 
 def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
-    """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
+    """True if the change stops and starts nothing, and leaves `exclusive` and the excluded nodes as they are."""
+    if list_dropped_nodes(old, new) or list_dropped_nodes(new, old):
+        return False
     identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]
     return identities[0] == identities[1] and old.exclusive == new.exclusive and not must_replace_addresses(old, new)
 
 
 def hash_services(group: GroupDef) -> int:
-    """Return a number that changes with the group's services, their parameters and its `exclusive`."""
+    """Return a number that changes with the group's services, their parameters, `exclusive` and `excluded`."""
     services = [resource.identity for resource in group.resources if resource.is_service]
-    return zlib.crc32(ascii((services, group.exclusive)).encode())
+    return zlib.crc32(ascii((services, group.exclusive, *(group.excluded or ()))).encode())
 
 
 def list_resource_keys(resources: Iterable[Resource]) -> set[Hashable]:

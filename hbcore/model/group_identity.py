@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from hbcore.model.config import GroupDef
+from hbcore.model.group_change import list_dropped_nodes
 from hbcore.model.override import (
     HomeOverride,
     IdentityOverride,
@@ -29,7 +30,19 @@ OTHER_HOME = "change-other-home"
 HOME_UNKNOWN = "change-home-unknown"
 REPLACED = "change-group-replaced"
 PRIMARY_FROZEN = "change-primary-in-maintenance"
-CONFLICT_CODES = (NEEDS_ID, STARTS_STOPPED, LEAVES_HOME, OTHER_HOME, HOME_UNKNOWN, REPLACED, PRIMARY_FROZEN)
+DROPS_HOME = "change-drops-home"
+DROPS_REPLICA = "change-drops-replica"
+CONFLICT_CODES = (
+    NEEDS_ID,
+    STARTS_STOPPED,
+    LEAVES_HOME,
+    OTHER_HOME,
+    HOME_UNKNOWN,
+    REPLACED,
+    PRIMARY_FROZEN,
+    DROPS_HOME,
+    DROPS_REPLICA,
+)
 
 
 class EditConflict(NamedTuple):
@@ -106,7 +119,8 @@ def find_edit_conflict(
 ) -> EditConflict | None:
     """Return why replacing the `old` groups with the `new` ones could start what is stopped, or move what has a home.
 
-    A new ordered dependent of a group in maintenance is a conflict too. The result is None if there is none.
+    A new ordered dependent of a group in maintenance is a conflict too, and so is excluding a node that has a group's
+    data. The result is None if there is none.
 
     `overrides` are as they are stored, which is by ID. `is_alone` says that no peer takes part. This node may then have
     missed a move, so equal homes prove nothing.
@@ -135,7 +149,20 @@ def find_edit_conflict(
                 names = {"group": group.definition.display_name, "other": previous.definition.display_name}
                 needed = {"resource": group.definition.name, "id": previous.identity} if code == NEEDS_ID else {}
                 return EditConflict(code, names | needed)
-    return _check_new_dependents(old, list(after.values()))
+    return _check_new_dependents(old, list(after.values())) or _check_excluded_nodes(old, after.values())
+
+
+def _check_excluded_nodes(old: Sequence[GroupDef], new: Iterable[_GroupState]) -> EditConflict | None:
+    """Refuse to exclude a group's home, or a node with one of its DRBD replicas. Either may have the only copy."""
+    for state in new:
+        group = state.definition
+        if state.has_home and group.excludes(state.home):
+            return EditConflict(DROPS_HOME, {"group": group.display_name, "node": state.home})
+        for previous in old if group.excluded else ():
+            has_same_replica = not set(previous.drbd_resources).isdisjoint(group.drbd_resources)
+            if has_same_replica and (nodes := list_dropped_nodes(previous, group)):
+                return EditConflict(DROPS_REPLICA, {"group": group.display_name, "node": nodes[0]})
+    return None
 
 
 def _check_new_dependents(old: Sequence[GroupDef], new: Sequence[_GroupState]) -> EditConflict | None:

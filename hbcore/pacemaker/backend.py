@@ -96,7 +96,7 @@ ABILITIES = BackendCapabilities(
     engine=PACEMAKER,
     verbs=list_verbs(PACEMAKER),
     queries=["fence-agents"],
-    options=["prefer", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
+    options=["prefer", "nodes", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
 )
 
 

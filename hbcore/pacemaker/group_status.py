@@ -27,7 +27,7 @@ from hbcore.api.schema.status import (
 )
 from hbcore.config.parsers.haresources import ADDRESS_KINDS, is_secret
 from hbcore.messages.coded_text import coded
-from hbcore.pacemaker.cib import meta
+from hbcore.pacemaker.cib import meta, node_limits
 from hbcore.pacemaker.cib.attributes import parse_score
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role, is_true
 from hbcore.pacemaker.cib.parameters import ParameterIndex
@@ -79,6 +79,7 @@ class ResourceContext(Struct, frozen=True):
     clone_hosts: Sequence[str]  # all nodes except those that are the containers of bundles
     silent_nodes: frozenset[str]
     failed: frozenset[str]  # the resources that have not been recovered yet
+    limits: Mapping[str, Sequence[str]]  # the only nodes that may run a group
 
 
 def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ResourceContext:
@@ -102,6 +103,7 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         [node for node in flags if node not in containers],
         snapshot.list_silent_nodes(),
         frozenset(item.get("id", "") for item in snapshot.mon.iterfind("resources//resource[@failed='true']")),
+        node_limits.map_limits(snapshot.cib),
     )
 
 
@@ -115,6 +117,7 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
         node=None,
         kind=_classify_group(item),
         prefer=[],
+        excluded_nodes=[node for node in context.clone_hosts if node not in context.limits.get(name, [node])],
         protection=Protection(level="full", gaps=[]),
         reasons=[],
         resources=[],

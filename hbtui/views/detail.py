@@ -270,6 +270,8 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
         lines.append(labeled_line("home", (group.home, "text")))
     else:
         lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
+    if group.excluded_nodes:
+        lines.append(labeled_line("never on", (", ".join(group.excluded_nodes), "text")))
     lines += _render_last_served(describe_last_served(group))
     if group.failover_blocker is not None:
         lines.append(labeled_line("failover", (group.failover_blocker.text, "warn")))

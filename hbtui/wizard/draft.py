@@ -304,7 +304,8 @@ class GroupDraft:
     def _build_settings(self, old_options: Mapping[str, str], *, by_name: bool) -> GroupSettings:
         changed = _compare(old_options, self.options)
         settings: dict[str, Any] = {key: changed[key] for key in ("name", "prefer", "note") if key in changed}
-        settings |= {key.replace("-", "_"): split_names(changed[key]) for key in CONSTRAINT_KEYS if key in changed}
+        lists = ("nodes", *CONSTRAINT_KEYS)
+        settings |= {key.replace("-", "_"): split_names(changed[key]) for key in lists if key in changed}
         if "clone" in changed:
             settings["clone"] = changed["clone"] or "no"
         meta = [f"{key.removeprefix(META_PREFIX)}={changed[key]}" for key in changed if key.startswith(META_PREFIX)]
@@ -363,6 +364,7 @@ def _read_options(config: GroupConfigInfo) -> dict[str, str]:
     options = {
         "name": config.title,
         "prefer": config.preferred_node,
+        "nodes": " ".join(config.nodes),
         "note": config.note,
         "clone": config.clone,
         **config.relations,

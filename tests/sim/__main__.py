@@ -37,6 +37,7 @@ def _print_run(run: FinishedRun, swarm: Swarm, faults: list[str]) -> None:
     print("\nnodes:", ", ".join(f"{node} (fencing: {config.fence_method(node)})" for node in config.nodes))
     for group in config.groups:
         traits = ["exclusive" if group.exclusive else "not exclusive", f"prefers {group.prefer[0]}"]
+        traits += [f"not on {node}" for node in group.excluded or ()]
         traits += [f"{relation} {name}" for relation in RELATIONS for name in getattr(group, relation)]
         print(f"group {group.name}:", *(resource.name for resource in group.resources), f"({', '.join(traits)})")
     for category, names in swarm.features.items():

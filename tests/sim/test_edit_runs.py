@@ -12,6 +12,7 @@ from hbcore.model import config_sync
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles
 from tests.sim.scenarios.edit_scenario import EditScenario, run_seed
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
+from tests.sim.scenarios.registry import SCENARIOS, run_scenario
 from tests.support.sim.swarm import Swarm
 
 
@@ -136,3 +137,9 @@ def test_node_with_a_longer_history_starts_no_second_database(topology: int) -> 
     scenario.world.run(15)
     assert scenario.settle()
     assert scenario.checker.violations == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, 1, 2, 114, 174])
+def test_groups_that_are_limited_to_some_nodes_are_safe_and_converge(seed: int) -> None:
+    assert run_scenario(SCENARIOS["limited"].run_seed, seed, Swarm(seed)).violations == []

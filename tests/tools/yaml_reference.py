@@ -238,6 +238,11 @@ def _render_group_table() -> str:
             "first resource",
             "The [ID](changes.md#the-id-of-a-group) to which its stop, pin and home belong. Commands write it",
         ),
+        "nodes": (
+            "list of nodes",
+            "all servers",
+            "The [only nodes](changes.md#the-nodes-of-a-group) that may run the group; at least two",
+        ),
         "prefer": (
             "list of nodes",
             "order in ha.cf",

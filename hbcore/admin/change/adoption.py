@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import filterfalse
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,6 +26,7 @@ from hbcore.config.mounts import find_mount_point, is_opaque_storage
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef, Resource, is_network_share
+from hbcore.model.group_change import list_dropped_nodes
 
 
 class ClusterPlacement(Struct, frozen=True, kw_only=True):
@@ -85,15 +87,20 @@ class AdoptionPlan(Struct, frozen=True):
 
 
 def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
-    """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers."""
+    """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers.
+
+    All resources of a group are new if it admits a node that it has excluded so far.
+    """
+    before = {group.name: group for group in old_groups}
     known = {(group.name, r.identity) for group in old_groups for r in group.resources}
     # A disk is not new when its group gets another address: the advice to copy files to it would overwrite its data.
     known_disks = {r.identity for group in old_groups for r in group.resources if r.filesystem}
     refs = []
     names = list(FILE_NAMES)
     for group in parse_draft(files).groups:
+        gains_node = bool(list_dropped_nodes(group, before.get(group.name, group)))
         for resource in _list_services(group):
-            if (group.name, resource.identity) not in known and resource.identity not in known_disks:
+            if gains_node or ((group.name, resource.identity) not in known and resource.identity not in known_disks):
                 refs.append(ResourceRef(group=group.name, name=resource.name))
                 names += [path for _, path in resource.secrets if path in files]
     return InspectServices(files={name: files.get(name) for name in names}, resources=refs)
@@ -254,7 +261,7 @@ class _AdoptionPlanner:
             return None
         if old_device:  # only the node that has the old disk mounted can compare the two
             is_copied = any(other.other_device and other.disk_contents == "same" for other in copies)
-            is_first = node == next(iter(self._copies))
+            is_first = node == next(filterfalse(self._groups[copy.resource.group].excludes, self._copies))
             return ("adopt-replaces-data", True) if copy.disk_contents and is_first and not is_copied else None
         if copy.mount_point_unreadable:
             return "adopt-may-hide-data", bool(copy.disk_contents)
@@ -276,6 +283,12 @@ class _AdoptionPlanner:
             location = f"haresources:{group.location.line}"
             return ConfigFinding(severity="warning", code=code, text=text, location=location, values=[ref.name])
 
+        if group.excludes(node):
+            is_leaving = self._placement.is_managed(group.name, resource, node)
+            if resource.filesystem and group.claims_disks and copy.other_directory and not is_leaving:
+                args = {"device": resource.filesystem[0], "other": copy.other_directory, "node": node}
+                yield replace(make_warning("adopt-mounted-on-excluded", **args), severity="error")
+            return
         if resource.filesystem and not self._placement.is_managed(group.name, resource, node):
             device, directory, _ = resource.filesystem
             if copy.other_device:

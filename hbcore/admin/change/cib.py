@@ -38,6 +38,7 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
@@ -48,7 +49,7 @@ from hbcore.model.config import Address, Problem, Resource
 from hbcore.model.undo import list_changes
 from hbcore.pacemaker import fence_agents, hazards, patches, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
-from hbcore.pacemaker.cib import attributes, groups, meta, primitives, roles
+from hbcore.pacemaker.cib import attributes, groups, meta, node_limits, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.events import extract_events
 from hbcore.pacemaker.group_status import get_resource_id
@@ -233,6 +234,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
     if is_isolated(state):
         draft.notes.append(_check_isolated_change(diffs.keys(), status.node))
 
+    _require_stopped_on_dropped_nodes(before, after, status)
     running = {get_resource_id(item) for entry in status.groups for item in entry.resources if item.node}
     to_stop = _find_resources_to_stop(before, after, running)
     with tools.private_temp_dir() as temp_dir:
@@ -496,6 +498,17 @@ async def _run_crm_verify(cib_path: Path) -> list[str]:
 
 
 # -- Stopping removed resources ----------------------------------------------------------------------------------------
+
+
+def _require_stopped_on_dropped_nodes(before: Element, after: Element, status: ClusterStatus) -> None:
+    """Refuse to exclude a node on which a resource is active, has failed or may be running: it is not probed again."""
+    for node in status.nodes:
+        dropped = node_limits.list_excluded_resources(after, node.name)
+        dropped -= node_limits.list_excluded_resources(before, node.name)
+        for group in status.groups:
+            for item in (item for item in group.resources if get_resource_id(item) in dropped):
+                if item.node == node.name or node.state in ("unclean", "fencing"):
+                    raise ControlError("pcmk-drops-unstopped", group=group.name, node=node.name)
 
 
 def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:

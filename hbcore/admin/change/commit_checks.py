@@ -9,7 +9,7 @@ from __future__ import annotations
 from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.preflight import get_local_node_name, select_duties
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import NodeChange
@@ -94,8 +94,10 @@ def _check_added_disks(old: ClusterConfig, new: ClusterConfig) -> Message | None
     The cluster would mount it a second time, perhaps on another node. Edited files commit only if every node accepts
     them, so each needs to check only its own mounts. A command finds them while it adopts the services.
     """
-    if get_local_node_name() not in new.resource_nodes:
+    node = get_local_node_name()
+    if node not in new.resource_nodes:
         return None
+    old, new = select_duties(old, node), select_duties(new, node)
     known = [resource for group in old.groups for resource in group.resources]
     managed = {find_mount_point(resource) for group in (*old.groups, *new.groups) for resource in group.resources}
     for resource in subtract([item for group in new.groups if group.claims_disks for item in group.resources], known):

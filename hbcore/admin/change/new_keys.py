@@ -30,6 +30,7 @@ _YAML_PATHS = (
     "groups/*/hidden_files",
     "groups/*/late_mount",
     "groups/*/local_data",
+    "groups/*/nodes",
     "groups/*/checks/secrets",
     "groups/*/hooks/*/secrets",
     "groups/*/resources/*/secrets",

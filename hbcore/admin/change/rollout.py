@@ -67,6 +67,7 @@ ADMISSION_WAITS_S = {
     admission.NO_MAJORITY: 2.0,
     admission.PENDING: 10.0,
     admission.UNPROBED: 10.0,
+    admission.NOT_STOPPED: 10.0,
     admission.STOPPING: START_TIMEOUT_S,  # giving up leaves the groups stopped, and a failed stop ends the wait anyway
 }
 RECENT_EVENTS = 200

@@ -22,7 +22,7 @@ from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import databases, drbd, members, readiness, removed_units
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight, select_duties
 from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
@@ -178,6 +178,8 @@ def _check_additions(
 ) -> list[Problem]:
     """Check what a change adds, and the units that it removes. `old` is None if it is invalid."""
     node = get_local_node_name()
+    old = old and select_duties(old, node)  # a group that admits this node is an addition here
+    new = select_duties(new, node)
     old_resources = [item for group in old.groups for item in group.resources] if old else []
     problems = list(validate_ocf_resources(new, staging_dir, old_resources))
     problems += readiness.check_disks(new.groups, node, old_resources)

@@ -36,7 +36,7 @@ def find_problems(
 ) -> tuple[Problem, ...]:
     """Examine the DRBD resources of each group that `node` may run, unless `previous` has the same resources."""
     unchanged = [group.resources for group in previous.groups] if previous else []
-    groups = [group for group in config.groups if node not in config.witnesses and group.resources not in unchanged]
+    groups = [group for group in config.list_groups_of(node) if group.resources not in unchanged]
     reports = _examine_groups(groups)
     return tuple(diagnose_groups(config, groups, reports, config_dir, set(filter(_is_disabled, reports))))
 

@@ -90,7 +90,7 @@ class _PreflightOptions(Struct, frozen=True):
 
     def select_local_duties(self, config: ClusterConfig) -> ClusterConfig:
         """Return the part of the configuration that this host must be able to run."""
-        return strip_server_duties(config) if self.check_host and self.node in config.witnesses else config
+        return select_duties(config, self.node) if self.check_host else config
 
 
 def run_preflight(
@@ -221,9 +221,11 @@ def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:
     return [replace(p, severity=Severity.WARNING) if p.severity is Severity.ERROR else p for p in problems]
 
 
-def strip_server_duties(config: ClusterConfig) -> ClusterConfig:
-    """Return the configuration without groups and fence devices. A witness needs no agents or networks for them."""
-    return replace(config, groups=(), fencing=())
+def select_duties(config: ClusterConfig, node: str) -> ClusterConfig:
+    """Return the configuration with only the groups and fence devices for which `node` needs agents and networks."""
+    return replace(
+        config, groups=config.list_groups_of(node), fencing=() if node in config.witnesses else config.fencing
+    )
 
 
 def get_local_node_name() -> str:

@@ -17,7 +17,7 @@ from hbcore.admin.check.preflight import (
     get_local_node_name,
     location_sort_key,
     run_preflight,
-    strip_server_duties,
+    select_duties,
 )
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
@@ -73,7 +73,7 @@ def check_directory(config_dir: Path, node: str, *, is_local: bool = True) -> Pr
             problems.append(problem)
     if is_local and checked.draft is not None:
         node = node or get_local_node_name()
-        config = strip_server_duties(checked.draft) if node in checked.draft.witnesses else checked.draft
+        config = select_duties(checked.draft, node)
         if node in config.nodes:
             problems += readiness.find_problems(config, config_dir, node)
         problems += validate_ocf_resources(config, config_dir)

@@ -33,7 +33,9 @@ def find_problems(config: ClusterConfig, node: str, *, asks_disks: bool) -> tupl
             findings.warning(line, "fencing-no-proof", nodes=device.node, agent=device.agent, group=group_name)
     devices = [device for device in config.fencing if device.is_storage_fence]
     for group in (group for group in config.groups if group.exclusive):
-        if useless := [device for device in devices if not config.can_fence(device.node, group)]:
+        if useless := [
+            device for device in devices if device.node in group.prefer and not config.can_fence(device.node, group)
+        ]:
             nodes = ", ".join(device.node for device in useless)
             first = useless[0]
             findings.warning(

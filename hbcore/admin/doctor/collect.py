@@ -107,8 +107,8 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         facts = _add_status(facts, status, config)
     elif facts.daemon_running:
         facts = _add_unchecked(facts, UncheckedFact("daemon"))
-    if config is not None and node in config.witnesses:
-        config = preflight.strip_server_duties(config)
+    if config is not None:
+        config = preflight.select_duties(config, node)
     facts = _add_services(facts, config, root, processes)
     if config is None:
         return _add_unchecked(facts, UncheckedFact("config"))

@@ -15,7 +15,7 @@ from hbcore.admin.export.conversion import Conversion, add_attributes, format_du
 from hbcore.agents import ocf
 from hbcore.engine.policy.constraints import NodeOptions, assign_nodes, symmetric_apart
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, GroupDef, SourceLocation
-from hbcore.pacemaker.cib import constraint_edit, policies
+from hbcore.pacemaker.cib import constraint_edit, node_limits, policies
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 
@@ -54,6 +54,8 @@ class _PlacementTranslator:
         conversion = self._conversion
         group_id = self._conversion.group_ids[group.name]
         self._ban_from_witnesses(group_id)
+        if group.excluded:
+            conversion.constraints.append(node_limits.build_limit(group_id, sorted(group.prefer)))
         for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
             is_ordered = other == group.ordered_primary
             stays_stopped = is_ordered and self._groups[other].has_disabled_service

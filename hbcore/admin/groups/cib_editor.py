@@ -20,7 +20,7 @@ from hbcore.api.requests.resource import META_PREFIX, AddResource
 from hbcore.api.schema.inventory import GroupConfigInfo, ResourceConfigInfo
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.pacemaker import snapshot
-from hbcore.pacemaker.cib import clones, constraint_edit, groups, policies, primitives, roles
+from hbcore.pacemaker.cib import clones, constraint_edit, groups, node_limits, policies, primitives, roles
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.redact import MASK
 
@@ -38,6 +38,7 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
     specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
     return GroupConfigInfo(
         preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
+        nodes=node_limits.read_nodes(cib, group),
         resources=specs,
         note=item.get("description", ""),
         title=group,
@@ -242,4 +243,5 @@ def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings
         nodes = [name_matching.resolve_name("node", given.prefer, draft.nodes)] if given.prefer else []
         relations[constraint_edit.PREFERRED_NODE] = nodes
     refuse_masked(given.meta)
-    return CibGroupSettings(given.name, given.note, relations, given.clone, settings.parse_meta(given.meta))
+    limit = given.nodes and list(dict.fromkeys(name_matching.resolve_name("node", n, draft.nodes) for n in given.nodes))
+    return CibGroupSettings(given.name, given.note, relations, given.clone, settings.parse_meta(given.meta), limit)

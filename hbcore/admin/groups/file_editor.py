@@ -218,6 +218,7 @@ class GroupFileEditor:
         constraints = [item for item in self.list_constraints() if item.group == name]
         return GroupConfigInfo(
             preferred_node=lines[group].node,
+            nodes=[entry.word for entry in options.nodes],
             resources=[resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
             note=replace_invalid(note),
             title=options.title,
@@ -282,8 +283,8 @@ class GroupFileEditor:
             self._require_unchanged(existing, request)
             return
         groups = self.list_groups()
-        nodes = self._list_nodes()
         given = request.settings
+        nodes = self._resolve_nodes(given.nodes) or self._list_nodes()
         if given.prefer:
             node = self._resolve_node(given.prefer)
         elif nodes:
@@ -360,6 +361,16 @@ class GroupFileEditor:
     def _resolve_node(self, query: str) -> str:
         return name_matching.resolve_name("node", query, nodes) if (nodes := self._list_nodes()) else query
 
+    def _resolve_nodes(self, queries: Sequence[str] | None) -> list[str]:
+        return list(dict.fromkeys(map(self._resolve_node, queries or ())))
+
+    def _choose_preferred_node(self, line: GroupLine, given: GroupSettings) -> str:
+        """Return the node that replaces the preferred one, because it was asked for or `nodes` omit that; or ""."""
+        if given.prefer:
+            return self._resolve_node(given.prefer)
+        nodes = self._resolve_nodes(given.nodes)
+        return nodes[0] if nodes and line.node not in nodes else ""
+
     def _add_virtual_service(self, specs: Sequence[str], servers: Sequence[str]) -> None:
         """Add a virtual service to ldirectord.cf, on the group's first address, preferring IPv4."""
         addresses = [spec.partition("/")[0] for spec in specs if address.looks_like_ipv4(spec)]
@@ -429,7 +440,7 @@ class GroupFileEditor:
         checked = {item.word: members[n] for n, item in replaced.items() if members[n].check}
         keeps_first = 0 not in dropped and 0 not in replaced
         edit = GroupEdit(
-            preferred_node=self._resolve_node(given.prefer) if given.prefer else "",
+            preferred_node=self._choose_preferred_node(line, given),
             comment=self._find_new_comment(group, given.note),
             replaced={n: item.word for n, item in replaced.items()},
             removed=dropped,
@@ -527,7 +538,12 @@ class GroupFileEditor:
             policies[index] = policies.get(index, {}) | values
         if given.name and hbcore_yaml.TITLE_PATTERN.fullmatch(given.name) is None:
             raise ControlError("yaml-group-name", title=given.name)
-        edit = GroupEdit(title=given.name, options=settings.parse_group_options(given.options), policies=policies)
+        edit = GroupEdit(
+            title=given.name,
+            nodes=None if given.nodes is None else self._resolve_nodes(given.nodes),
+            options=settings.parse_group_options(given.options),
+            policies=policies,
+        )
         with _refuse_unsafe_edit():
             self.files = group_edit.edit(self.files, group, edit)
         for item in changed:

@@ -19,12 +19,15 @@ def list_hbcored_notes(before: ClusterConfig, after: ClusterConfig) -> list[Conf
     unchanged = {group.digest() for group in before.groups}
     edited = [group for group in after.groups if group.exclusive and group.digest() not in unchanged]
     # The validation warns about a group that storage fencing does not cover.
-    names = [
-        group.display_name for group in edited if all(after.can_fence(node, group) for node in after.fenceable_nodes)
-    ]
-    if unfenced:
-        return [_make_note("review-unfenced", "haresources", group=name, nodes=", ".join(unfenced)) for name in names]
-    return [_make_note("review-fenced", "haresources", group=name) for name in names]
+    notes = []
+    for group in edited:
+        if not all(after.can_fence(node, group) for node in after.fenceable_nodes if not group.excludes(node)):
+            continue
+        if nodes := ", ".join(node for node in unfenced if not group.excludes(node)):
+            notes.append(_make_note("review-unfenced", "haresources", group=group.display_name, nodes=nodes))
+        else:
+            notes.append(_make_note("review-fenced", "haresources", group=group.display_name))
+    return notes
 
 
 def list_pacemaker_notes(cib: Element, group: str) -> list[ConfigFinding]:

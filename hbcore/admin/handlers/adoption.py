@@ -42,16 +42,21 @@ from hbcore.redact import redact_secrets
 
 PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview
 MAX_CONCURRENT_PROBES = 8
+UNIQUE_DISK_NAMES = ("/dev/disk/by-id/", "/dev/disk/by-uuid/", "/dev/disk/by-partuuid/")
 
 
 @answer_query.register
 def inspect_services(request: InspectServices, context: AdminContext) -> list[ServiceCopy]:
     config = parse_draft(request.files)
     paths = AgentPaths(context.config_dir)
-    names = map_units(config.groups, paths)
+    node = get_local_node_name()
+    names = map_units(config.list_groups_of(node), paths)
     units = query_units(names.values())
 
     def inspect(ref: ResourceRef, resource: Resource) -> ServiceCopy:
+        group = next(group for group in config.groups if group.name == ref.group)
+        if group.excludes(node):
+            return ServiceCopy(resource=ref, other_directory=_find_foreign_mount(resource))
         if own := units.get(names.get(resource, "")):
             enabled_unit = own.name if own.is_enabled else ""
             copy = ServiceCopy(resource=ref, state=_get_unit_state(own), enabled_unit=enabled_unit)
@@ -59,7 +64,6 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             copy = ServiceCopy(resource=ref, is_unit_unknown=has_systemd() and may_have_other_starter(resource, paths))
         if resource.agent != "systemd":
             copy = replace(copy, state=_probe(resource, copy.state, context.config_dir, request.files))
-        group = next(group for group in config.groups if group.name == ref.group)
         if resource.filesystem is None:
             if not find_mount_point(resource):
                 return copy
@@ -96,6 +100,19 @@ def plan_adopt_services(request: AdoptServices, context: AdminContext) -> Change
         return ApplyResult(changed=True)
 
     return ChangePlan(DraftResult(command=context.command, steps=describe_steps(request)), apply)
+
+
+def _find_foreign_mount(resource: Resource) -> str:
+    """Return the directory on which this node, which may not run the resource, has mounted its disk; or "".
+
+    Nothing would unmount it. A name such as /dev/sdb may be another disk here, so it counts only on the same directory.
+    """
+    if resource.filesystem is None or resource.policy.per_node or not is_writable_local_mount(resource):
+        return ""
+    path = to_device_path(resource.filesystem[0])
+    directory = find_mount_directory(disk, "self") if (disk := find_block_device(path)) else ""
+    is_same = path.startswith(UNIQUE_DISK_NAMES) or directory == find_mount_point(resource)
+    return directory if is_same else ""
 
 
 def _find_resources(config: ClusterConfig, refs: Sequence[ResourceRef]) -> list[Resource]:

@@ -125,14 +125,14 @@ def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, Fenc
 def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
     """Yield a finding for each way in which nodes are protected. It is a warning if a fence device is missing."""
     nodes_by_method: dict[FenceMethod, list[str]] = defaultdict(list)
-    for node in config.resource_nodes:
+    for node in config.nodes_to_fence:
         nodes_by_method[config.fence_method(node)].append(node)
     for method, nodes in sorted(nodes_by_method.items()):
         is_protected = method in ("device", "watchdog")
         code = f"fence-method-{method}"
         yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])
     registered = config.storage_fenced_nodes
-    if registered and (locked_out := [node for node in config.resource_nodes if node not in registered]):
+    if registered and (locked_out := [node for node in config.nodes_to_fence if node not in registered]):
         yield make_finding("warning", "fence-storage-no-key", nodes=", ".join(locked_out))
     if config.fencing and not config.fences_all_groups and not any(group.exclusive for group in config.groups):
         yield make_finding("note", "fence-no-exclusive-group")

@@ -40,6 +40,7 @@ from hbcore.api.schema.status import LocalSettings
 from hbcore.config.edit import node_edit
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import load_config, parse_draft
+from hbcore.config.members import MIN_RESOURCE_NODES
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.syntax import values
 from hbcore.file_text import encode_text
@@ -225,6 +226,7 @@ def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
         if not old:
             return NodeEdit()
         _require_not_preferred(old, before)
+        _require_other_nodes(old, before)
         return NodeEdit(remove=old, old_addresses=_find_old_addresses(request, old, targets))
     if isinstance(request, AddNode):
         new = _parse_node_name(request.node)
@@ -250,6 +252,13 @@ def _require_not_preferred(node: str, files: FileContents) -> None:
         if group.node == node:
             name = parse_draft(files).display_names.get(group.name, group.name)
             raise ControlError("node-remove-preferred", node=node, group=name)
+
+
+def _require_other_nodes(node: str, files: FileContents) -> None:
+    """Raise ControlError if a group that is limited to some nodes would be left with only one of them."""
+    for group in parse_draft(files).groups:
+        if group.excluded and node in group.prefer and len(group.prefer) <= MIN_RESOURCE_NODES:
+            raise ControlError("node-remove-limited", node=node, group=group.display_name)
 
 
 def _list_new_links(request: AddNode | ReplaceNode, node: str, targets: set[str]) -> tuple[str, ...]:

@@ -17,7 +17,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import MigrationPlan
 from hbcore.host.procfs import read_text
 from hbcore.pacemaker import history, patches, planner, snapshot, tools
-from hbcore.pacemaker.cib import attributes
+from hbcore.pacemaker.cib import attributes, node_limits
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope, read_property
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import Observation
@@ -131,7 +131,8 @@ def read_probes(cib: Element, plan: MigrationPlan, node: str) -> dict[str, str]:
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource")
     }
     states = {}
-    for resource in () if node in plan.witnesses else plan.resources:
+    excluded = node_limits.list_excluded_resources(cib, node)
+    for resource in () if node in plan.witnesses else (item for item in plan.resources if item.id not in excluded):
         operations = entries.get(resource.id, [])
         if not operations or any(op.get("op-status") == history.OP_PENDING for op in operations):
             raise ControlError("migration-not-probed", resource=resource.id, node=node)

@@ -41,6 +41,7 @@ from hbcore.host.unit_gates import read_unit_gates
 from hbcore.host.vip_placement import is_link_local
 from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import ClusterConfig, Problem
+from hbcore.pacemaker.cib import node_limits
 from hbcore.pacemaker.cib.attributes import has_new_names
 from hbcore.pacemaker.options import fetch_cluster_properties
 from hbcore.paths import get_config_dir
@@ -217,7 +218,10 @@ def _check_pacemaker(node: str, files: Mapping[str, bytes]) -> None:
 
 
 def _check_agents(node: str, exported: Element) -> None:
+    excluded = node_limits.list_excluded_resources(exported, node)
     for item in exported.iterfind("configuration/resources//primitive[@class='ocf']"):
+        if item.get("id") in excluded:
+            continue
         provider = item.get("provider", "")
         kind = item.get("type", "")
         path, problem = ocf.find(f"{provider}:{kind}")

@@ -38,6 +38,8 @@ from hbcore.model.config import ClusterConfig, Media, Severity
 # The warnings that leave the new node unable to fence, or to start a resource.
 PROTECTION_WARNINGS = ("secret-file-unusable", "fencing-missing")
 
+MISSING_AGENT_CODES = ("script-missing", "unit-missing", "agent-missing")
+
 
 def plan_new_node(
     request: AddNode | ReplaceNode,
@@ -81,6 +83,9 @@ def plan_new_node(
     found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
     findings = [*_list_refusals(change), *(f for f in findings if f.code != "node-not-fenced")]  # see `_verify`
+    if isinstance(request, AddNode) and any(map(_lacks_agent, findings)):
+        nodes = ",".join(parse_draft(member.files).resource_nodes)
+        findings.append(DoctorFinding(host.node, Severity.NOTE, "dr-limit-groups", "", {"nodes": nodes}))
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
@@ -105,6 +110,10 @@ def plan_new_node(
         files=change.files,
         verify=lambda report, timeout_s: _verify(member, host, parse_draft(files), findings, report, timeout_s),
     )
+
+
+def _lacks_agent(finding: DoctorFinding) -> bool:
+    return finding.severity is Severity.ERROR and finding.code.startswith(MISSING_AGENT_CODES)
 
 
 def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]:

@@ -187,7 +187,7 @@ def plan_services(hosts: Sequence[Host], files: FileContents, status: ClusterSta
         placement = ClusterPlacement(owners=owners)
     else:
         placement = replace(ClusterPlacement.from_status(status, config.groups), is_joining=True)
-    supervised = {host.node: config.groups for host in servers if host.survey.daemon_running}
+    supervised = {host.node: config.list_groups_of(host.node) for host in servers if host.survey.daemon_running}
     placement = replace(placement, running={**placement.running, **supervised})
     copies = {host.node: reply for host, reply in zip(servers, replies, strict=True)}
     return adoption.plan_adoption(inspection, copies, placement)

@@ -271,9 +271,10 @@ class _GroupMerger:
         """Return why a group runs nowhere. Each node knows only what keeps it from starting the group itself."""
         reasons: dict[str, Message] = {}
         witnesses = {node.name for node in self._status.nodes if node.witness}  # the responding node may be one
+        bystanders = witnesses.union(group.excluded_nodes)
         for status in self._side:
             own = self._find_group(status, group.name)
-            if own is not None and status.node not in witnesses and _is_same_state(own, group):
+            if own is not None and status.node not in bystanders and _is_same_state(own, group):
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
         for code in ("why-left-to-peer", "why-owner-waits"):  # that peer has the reason

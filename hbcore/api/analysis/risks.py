@@ -188,7 +188,8 @@ def _find_exposures(status: ClusterStatus) -> Iterator[_Exposure]:
     if unfenced:
         explanation = format_message("risk-explanation-unfenced-node", nodes=", ".join(unfenced))
         presumed = {group.name for group in groups_by_gap.get("H1", [])}  # a pair takes these over without fencing
-        targets = [_Target(g, "data" if g.name in presumed else "availability") for g in services if g.exclusive]
+        exposed = [group for group in services if group.exclusive and not set(unfenced) <= set(group.excluded_nodes)]
+        targets = [_Target(g, "data" if g.name in presumed else "availability") for g in exposed]
         yield _Exposure(UNFENCED_NODE, explanation, targets, unfenced)
     if manual := [group for group in services if group.takeover == "manual" and group.target_state == "started"]:
         targets = [_Target(group, "availability") for group in manual]
@@ -199,6 +200,8 @@ def _list_unfenced_nodes(status: ClusterStatus) -> list[str]:
     """Return the nodes that may run a group and lack a fence device, provided that another node has one."""
     fenced = {device.node for device in status.fence_devices}
     eligible = {node for group in status.groups for node in group.prefer} if fenced else set()
+    if exclusive := [set(group.excluded_nodes) for group in status.groups if group.exclusive]:
+        eligible -= set.intersection(*exclusive)  # no takeover waits for these
     return [node.name for node in status.nodes if node.name in eligible - fenced]
 
 

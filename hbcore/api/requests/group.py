@@ -24,6 +24,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     Attributes:
         prefer: The preferred node. A new group of hbcored defaults to the node where its services already run, or
             else to the one with the fewest groups.
+        nodes: The only nodes that may run it. If they omit its preferred node, the first one becomes that.
         name: The group's name.
         note: A comment on the group.
         options: The options that take a single value, such as "failback", with the keys and values of hbcore.yaml
@@ -42,6 +43,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     """
 
     prefer: str | None = None
+    nodes: WordList | None = None
     name: str | None = None
     note: str | None = None
     options: Annotated[dict[str, Annotated[str, Meta(max_length=64)]], Meta(max_length=64)] = {}

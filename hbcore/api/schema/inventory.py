@@ -76,6 +76,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         preferred_node: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
+        nodes: The only nodes that may run it; empty if it is not limited.
         resources: Its resources in haresources syntax. With hbcored, they include their `params`, the first one gives
             the group its name, and "****" stands for a value that an edit keeps, such as a password.
         note: The comment above it in haresources. With Pacemaker, its description.
@@ -99,6 +100,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     checks: dict[str, dict[str, str]] = {}
     clone: str = ""
     meta: dict[str, str] = {}
+    nodes: list[str] = []
 
 
 class GroupDefaults(ApiStruct, frozen=True, kw_only=True):

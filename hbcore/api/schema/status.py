@@ -428,6 +428,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         node: The node on which it runs or may be running. Null if there is none, or if there are several; `placements`
             then lists them.
         prefer: The nodes on which it should run, most preferred first.
+        excluded_nodes: The servers that may not run it, because it is limited to other nodes.
         reasons: Explanations of its state and placement, such as why it cannot start.
         resources: Its resources, in start order.
         exclusive: True if it must never run on two nodes at once; false if it tolerates a short overlap.
@@ -485,6 +486,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     interruption: Literal["", "planned", "unplanned"] = ""
     withheld_nodes: list[str] = []
     last_served: list[LastServed] = []
+    excluded_nodes: list[str] = []
 
     @property
     def display_name(self) -> str:

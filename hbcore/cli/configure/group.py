@@ -36,6 +36,7 @@ _GROUP_LIST: dict[str, Any] = {"metavar": "GROUP", "multiple": True, "callback":
 _settings_options = combine_decorators(
     option("--name", metavar="NAME", help="help-group-set-name"),
     option("--prefer", metavar="NODE", help="help-group-prefer"),
+    option("--nodes", metavar="NODE,...", multiple=True, callback=_split_names, help="help-group-nodes"),
     option("--note", metavar="TEXT", help="help-group-note"),
     *(
         option(f"--{declared.name}", metavar="|".join(declared.forms), help=declared.help_code)

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import cluster
-from hbcore.config.edit import haresources_edit, yaml_edit
+from hbcore.config.edit import haresources_edit, node_edit, yaml_edit
 from hbcore.config.edit.resource_spec import StoredResource
 from hbcore.config.parsers import accepted_risks, ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
@@ -43,6 +43,7 @@ class GroupEdit(Struct, frozen=True):
     Attributes:
         comment: The comment line above the group; "" removes it.
         title: The display name; "" removes it.
+        nodes: The only nodes that may run the group; an empty list removes the limit.
         options: The values of `GROUP_OPTIONS`, by key; "" removes one.
         replaced: The new text of resources, by index.
         removed: The indexes of the resources to remove.
@@ -53,6 +54,7 @@ class GroupEdit(Struct, frozen=True):
     preferred_node: str = ""
     comment: str | None = None
     title: str | None = None
+    nodes: Sequence[str] | None = None
     options: Mapping[str, str] = field(default_factory=dict)
     replaced: Mapping[int, str] = field(default_factory=dict)
     removed: Sequence[int] = ()
@@ -328,6 +330,8 @@ def _rename_references(yaml: str, drafts: Sequence[_GroupDraft], renamed: Mappin
 def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
     group_path = ("groups", group.name)
     title = {} if change.title is None else {"name": change.title}
+    if change.nodes is not None:
+        yaml = node_edit.set_group_nodes(yaml, group.name, change.nodes)
     for key, value in {**title, **change.options}.items():
         if value:
             yaml = yaml_edit.set_data(yaml, (*group_path, key), value)

@@ -111,20 +111,28 @@ def edit_haresources(text: str, change: NodeEdit) -> str:
 
 
 def edit_yaml(text: str, change: NodeEdit, *, witness: bool = False) -> str:
-    """Update `witness`, `prefer` and `fencing` in hbcore.yaml. With `witness`, the new node is added as a witness."""
+    """Update `witness`, `nodes`, `prefer` and `fencing` in hbcore.yaml. With `witness`, the new node is a witness."""
     parsed = hbcore_yaml.parse(text)[0] if text else hbcore_yaml.HbcoreYaml()
     old_witnesses = [entry.word for entry in parsed.witnesses]
     text = _set_node_list(text, ("witness",), old_witnesses, _apply_to_names(parsed.witnesses, change, append=witness))
     for options in parsed.groups:
-        text = _set_node_list(
-            text,
-            ("groups", options.group, "prefer"),
-            [entry.word for entry in options.prefer],
-            _apply_to_names(options.prefer, change),
-        )
+        for key, entries in (("nodes", options.nodes), ("prefer", options.prefer)):
+            old = [entry.word for entry in entries]
+            text = _set_node_list(text, ("groups", options.group, key), old, _apply_to_names(entries, change))
     if change.remove and not change.add:  # only the operator knows a replacement's fence device
         text = yaml_edit.remove_key(text, yaml_edit.find_fencing_path(text, change.remove))
     return text
+
+
+def set_group_nodes(text: str, group: str, nodes: Sequence[str]) -> str:
+    """Set the `nodes` of a group in hbcore.yaml, or remove that key if there are none. `prefer` loses the others."""
+    known = hbcore_yaml.parse(text)[0].groups if text else ()
+    options = next((options for options in known if options.group == group), hbcore_yaml.GroupOptions(group))
+    old, prefer = [entry.word for entry in options.nodes], [entry.word for entry in options.prefer]
+    if set(old) != set(nodes):
+        text = _set_node_list(text, ("groups", group, "nodes"), old, list(nodes))
+    kept = [node for node in prefer if node in nodes or not nodes]
+    return _set_node_list(text, ("groups", group, "prefer"), prefer, kept)
 
 
 def _apply_to_names(names: Sequence[LocatedWord], change: NodeEdit, *, append: bool = False) -> list[str]:

@@ -70,6 +70,8 @@ def apply_constraints(
                 report.error(target.line, "constraint-cycle", kind=kind, group=name, other=other)
             else:
                 graph[name][kind].append(other)
+                if kind == "runs_with":
+                    _check_nodes(groups[position[name]], groups[position[other]], target.line, report)
     for line, later, earlier in apart:
         if _find_reachable(later, graph, ("runs_with",)).isdisjoint(_find_reachable(earlier, graph, ("runs_with",))):
             graph[later]["prefers_apart"].append(earlier)
@@ -79,6 +81,12 @@ def apply_constraints(
         replace(group, **{kind: tuple(dict.fromkeys(others)) for kind, others in graph[group.name].items()})
         for group in groups
     )
+
+
+def _check_nodes(group: GroupDef, primary: GroupDef, line: int, report: ProblemReport) -> None:
+    """Report a node to which the primary could fail over, and to which the group could not follow it."""
+    if node := next(filter(group.excludes, primary.prefer), ""):
+        report.error(line, "constraint-excluded-node", group=group.display_name, other=primary.display_name, node=node)
 
 
 def _find_reachable(name: str, graph: ConstraintGraph, kinds: Sequence[str]) -> set[str]:

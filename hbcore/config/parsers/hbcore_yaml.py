@@ -17,6 +17,7 @@
         id: mail                             # what its stop, pin and home belong to; by default, its first resource
         failover: after 5m                   # and the other options in hbcore.group_options
         checks: [proxy]                      # a node is eligible only while these pass
+        nodes: [node1, node2, node4]         # the only nodes that may run it
         prefer: [node4, node2]               # takeover order after the node named in haresources
         runs_with: web                       # run on the same node as this group
         prefers_apart: mail                  # run on a different node than this group, if there is one
@@ -106,7 +107,7 @@ TOP_LEVEL_KEYS = (
     accepted_risks.SECTION,
 )
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance", "fence_delay")
-GROUP_KEYS = ("name", "id", "prefer", *RELATIONS, "checks", *GROUP_OPTIONS, "hooks", "resources")
+GROUP_KEYS = ("name", "id", "nodes", "prefer", *RELATIONS, "checks", *GROUP_OPTIONS, "hooks", "resources")
 POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
     "monitor_interval": "monitor_ns",
     "monitor_timeout": "status_ns",
@@ -168,6 +169,8 @@ class GroupOptions(Struct, frozen=True):
     title: str = ""
     title_line: int = 0
     id: str = ""
+    nodes: tuple[LocatedWord, ...] = ()
+    nodes_line: int = 0  # 0 without the key, which differs from an empty list
     prefer: tuple[LocatedWord, ...] = ()
     constraint_entries: constraints.ConstraintEntries = ()
     checks: tuple[CheckDef, ...] = ()
@@ -297,6 +300,8 @@ def _parse_group(
         title=title,
         title_line=title_line,
         id=_parse_id(entries, report),
+        nodes=_parse_node_list(entries, "nodes", report),
+        nodes_line=get_key_line(node, "nodes") if "nodes" in entries else 0,
         prefer=_parse_node_list(entries, "prefer", report),
         constraint_entries=constraints.parse(entries, report),
         checks=definitions.parse_group_checks(entries.get("checks")),

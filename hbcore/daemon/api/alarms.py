@@ -310,7 +310,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     if state.maintenance_of(name) is not None:
         code, args = describe_maintenance(state, group, now_ns)
         alarm(code, name, **args)
-    if group.replicas and not state.is_witness:
+    if group.replicas and state.node_name in group.definition.prefer:
         _add_replication_alarms(state, group, inputs, now_ns, alarm)
     _add_disk_space_alarm(group, inputs, alarm)
     _add_write_alarms(state, group, inputs, alarm)

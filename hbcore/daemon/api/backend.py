@@ -105,6 +105,7 @@ ABILITIES = BackendCapabilities(
     queries=["full-status", "output", "checks", "directors", "history"],
     options=[
         "prefer",
+        "nodes",
         "name",
         "note",
         "starts-after",

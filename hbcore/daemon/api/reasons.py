@@ -304,7 +304,7 @@ def _find_standby_reason(state: EngineState, group: Group, location: str, now_ns
         if is_active and state.pinned_node(group.name) == location:
             return "pinned"
         code = eligibility.find_local_blocker(state, group, now_ns) or code  # why the peer cannot hand it over
-    if code in (Blocker.WITNESS, Blocker.NOT_HOME) and location:
+    if code in (Blocker.WITNESS, Blocker.EXCLUDED, Blocker.NOT_HOME) and location:
         return Obstacle.LEFT_TO_PEER  # nobody expects the group here
     return "" if code == Blocker.NOT_LEADER else code  # `explain_leader_checks` covers that
 

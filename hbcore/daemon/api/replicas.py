@@ -64,7 +64,7 @@ def build_replicas(state: EngineState, details: Mapping[str, ReplicaDetails]) ->
     """Yield both replicas of each DRBD resource. `details` has the local state of those that have been read."""
     for group in state.groups.values():
         for replica in group.replicas:
-            local = None if state.is_witness else details.get(replica.name)
+            local = details.get(replica.name) if state.node_name in group.definition.prefer else None
             promoter = next(item.name for item in group.definition.resources if item.drbd_resource == replica.name)
             for node in group.definition.prefer:
                 unknown = ReplicaStatus(node=node, group=group.name, resource=replica.name, promoted_by=promoter)
@@ -114,7 +114,8 @@ def _describe_peer_replica(unknown: ReplicaStatus, observer: str, local: Replica
 
 def list_unread_resources(state: EngineState, group: Group, details: Mapping[str, ReplicaDetails]) -> list[str]:
     """Return the group's DRBD resources for which this node has neither a state nor an error."""
-    local = {replica.name: details.get(replica.name) for replica in group.replicas if not state.is_witness}
+    replicas = group.replicas if state.node_name in group.definition.prefer else ()
+    local = {replica.name: details.get(replica.name) for replica in replicas}
     return [
         name
         for name, item in local.items()

@@ -374,6 +374,7 @@ def _build_group(
         state=run_state,
         node=(holder or None) if run_state != "stopped" else None,
         prefer=list(definition.prefer),
+        excluded_nodes=list(definition.excluded or ()),
         protection=protection,
         reasons=[*list_reasons(state, group, holder, inputs, now_ns), *explain_leader_checks(group)],
         resources=resources,

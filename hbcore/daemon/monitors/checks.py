@@ -14,6 +14,7 @@ import itertools
 import socket
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import filterfalse
 from pathlib import Path
 from typing import NamedTuple
 
@@ -130,7 +131,7 @@ class CheckSupervisor:
         self._send_requests()
 
     def _iter_uses(self) -> Iterator[CheckUse]:
-        for group in self._state.groups.values():
+        for group in filterfalse(self._state.ignores, self._state.groups.values()):
             for check in group.definition.checks:
                 yield CheckUse(group.name, check)
             for entry, check in group.iter_checked_resources():

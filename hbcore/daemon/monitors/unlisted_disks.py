@@ -52,7 +52,7 @@ def find_unlisted_disks(config: ClusterConfig, inventory: Inventory, root: Path 
     found: dict[tuple[str, str, str], UnlistedDisk] = {}
     by_name = {group.name: group for group in config.groups}
     for device in _list_explicit_devices(config):
-        for group in (group for group in config.groups if group.exclusive):
+        for group in (group for group in config.list_groups_of(device.node) if group.exclusive):
             chain = list_primary_chain(by_name, group.name)
             if any(member.drbd_resources for member in chain):  # each node has its own replica
                 continue

@@ -13,6 +13,7 @@ class Blocker(StrEnum):
     """A reason why a group cannot run on a node. Each value has a message `why-VALUE` in `hbcore.messages`."""
 
     WITNESS = "witness-here"  # this node only votes
+    EXCLUDED = "node-excluded"  # the group is limited to other nodes
     DUPLICATE_NAME = "duplicate-name"  # another host uses this node's name
     LEAVING = "leaving"  # hbcored is shutting down
     STOPPED = "stopped-by-operator"
@@ -180,6 +181,7 @@ FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # remo
 AWAITS_OTHER_NODES = frozenset(
     {
         Blocker.WITNESS,
+        Blocker.EXCLUDED,
         Obstacle.LEFT_TO_PEER,
         Obstacle.FENCING,
         Obstacle.FENCING_WITHHELD,

@@ -134,6 +134,7 @@ class Group:
 
     def mark_removed(self, servers: tuple[str, ...], now_ns: int) -> None:
         """Note that the configuration no longer has the group, and drop its references to other groups and nodes."""
+        servers = tuple(node for node in servers if not self.definition.excludes(node))
         self.configured = replace(
             self.definition, prefer=servers, runs_with=(), prefers_apart=(), starts_after=(), checks=()
         )

@@ -189,7 +189,7 @@ class GroupLifecycle:
             entry.long_start_since_ns = record.long_start_since_ns
 
     def skip_probe(self) -> None:
-        """Mark all resources as stopped, and never probe them. Only for a witness, or a stopped and removed group."""
+        """Mark all resources as stopped, and never probe them. Only where the group cannot run, or is removed."""
         for entry in self.resources:
             entry.state = ResourcePhase.STOPPED
             entry.record = None

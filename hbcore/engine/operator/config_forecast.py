@@ -140,6 +140,7 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         elif target != source:
             is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
+            code = "plan-leaves-excluded" if group.definition.excludes(source) else code
             steps.append(PlanStep("move", name, source, target, code=code))
         restarts_whole = name in concerned and bool(source) and target == source
         if restarts_whole:
@@ -287,7 +288,7 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
 
 def _assume_definition(state: EngineState, definition: GroupDef) -> Group:
     group = state.groups.get(definition.name)
-    if group is None or group.is_removed:
+    if group is None or group.is_removed or (state.ignores(group) and not definition.excludes(state.node_name)):
         group = Group.from_definition(definition, state.lease.deadtime_ns)
         group.lifecycle.skip_probe()
         group.environment = GroupEnvironment(definition.name)
@@ -307,7 +308,7 @@ def _assume_agreement(state: EngineState, peer: PeerView, groups: Mapping[str, G
     reports = {}
     for group in groups.values():
         report = peer.group_report(group.wire_id)
-        if report is None:
+        if report is None or (group.name in state.groups and state.groups[group.name].definition.excludes(peer.name)):
             report = GroupReport(group.wire_id, OwnershipState.NONE, 0, state=GroupRunState.STOPPED, ready=True)
         if not _keeps_a_check(state, group.definition):
             report = replace(report, unhealthy=False, unchecked=False)

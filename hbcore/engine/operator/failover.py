@@ -77,7 +77,7 @@ def find_target_refusal(
     state: EngineState, group: Group, node: str, now_ns: int, ignore: Collection[str] = ()
 ) -> Refusal | None:
     """Return why the group could not start on `node` after a failover, or None. `ignore` has further blockers."""
-    if node not in group.definition.prefer:  # a witness reports only that it is not ready, which is ignored here
+    if node in state.config.witnesses:  # it reports only that it is not ready, which is ignored here
         return Refusal("cannot-move", {"group": group.name, "node": node, "reason": Blocker.WITNESS})
     unbound = home.assume_unbound(state, [group.name])
     reason = eligibility.find_blocker(unbound, node, group, now_ns, {*FAILOVER_IGNORES, *ignore})

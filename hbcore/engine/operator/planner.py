@@ -1125,9 +1125,7 @@ def _plan_failure_reset(
         steps.append(PlanStep("start", group.name, node))
         expected = ((group.name, node),)
     if not steps and group.configured.hooks:  # heartbeats omit failed hooks
-        steps += [
-            _build_peer_cleanup_step(group.name, node) for node in state.peers if node not in state.config.witnesses
-        ]
+        steps += [_build_peer_cleanup_step(group.name, node) for node in state.peers if node in group.definition.prefer]
     if not steps:
         raise CommandRefusedError(NOTHING_TO_CLEAN, group=group.name)
     return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
@@ -1189,8 +1187,13 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     # Forced quorum and the end of a maintenance need a confirmation for a node that has left, too.
     if peer_state not in (PeerState.LOST, PeerState.LEFT):
         raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)
-    if state.is_witness and not _is_probed_by_server(state, command.node, now_ns):
+    if state.is_witness and not _is_probed_by_server(state, command.node, state.groups.values(), now_ns):
         raise CommandRefusedError("fence-witness-unprobed", node=command.node)
+    for group in filter(state.ignores, state.groups.values()):  # without a live server for it, nothing would start
+        servers = state.live_peers(now_ns).intersection(group.definition.prefer)
+        is_held = state.peers[command.node] in state.silent_holders(group, now_ns)
+        if servers and is_held and not _is_probed_by_server(state, command.node, [group], now_ns):
+            raise CommandRefusedError("fence-excluded-unprobed", node=command.node, other=min(servers))
     trusts_arp = state.config.trusts_arp and not command.ignore_arp
     if trusts_arp:
         _require_silence(state, command.node, now_ns)
@@ -1308,15 +1311,15 @@ def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> 
     ]
 
 
-def _is_probed_by_server(state: EngineState, node: str, now_ns: int) -> bool:
-    """True if servers that have lost `node` too have probed it in vain, for every group that it may be running."""
+def _is_probed_by_server(state: EngineState, node: str, groups: Iterable[Group], now_ns: int) -> bool:
+    """True if servers that have lost `node` too have probed it in vain, for those `groups` that it may be running."""
     index = state.encode_vote(node) - 1
     observers = [
         peer for peer in quorum.two_way_peers(state, now_ns) if peer.echo_age_ns(index) >= state.lease.deadtime_ns
     ]
     probed = {report.group for peer in observers for report in peer.report.groups if report.holders_silent}
     target = state.peers[node]
-    held = {group.wire_id for group in state.groups.values() if target in state.silent_holders(group, now_ns)}
+    held = {group.wire_id for group in groups if target in state.silent_holders(group, now_ns)}
     return bool(held) and held <= probed
 
 
@@ -1407,7 +1410,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     group, node = _require_group(state, command), state.node_name
     if not group.replicas:
         raise CommandRefusedError("group-no-drbd", group=group.name)
-    if command.node not in ("", node) or state.is_witness:
+    if command.node not in ("", node) or node not in group.definition.prefer:
         target = command.node if command.node in group.definition.prefer else ", ".join(group.definition.prefer)
         raise CommandRefusedError("promote-other-node", node=target)
     state = home.assume_unbound(state, [group.name])

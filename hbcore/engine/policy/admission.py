@@ -27,6 +27,7 @@ NO_MAJORITY = "change-no-quorum"
 PENDING = "change-awaits-earlier"
 STOPPING = "change-awaits-stop"
 UNPROBED = "change-group-unprobed"
+NOT_STOPPED = "change-drops-unstopped"
 
 
 class Refusal(Struct, frozen=True):
@@ -82,6 +83,11 @@ def find_refusal(
         return _describe_leftovers(state, leftovers)
     if refusal := _check_stoppable(state, groups, now_ns):
         return refusal
+    for name, node, run_state in moves.iter_unstopped_drops(state, groups, now_ns):
+        # An omission stops the group, but does not make an unknown state known. A local change has no omission.
+        is_final = node == state.node_name if local_only else run_state is GroupRunState.UNKNOWN
+        if is_final and not state.is_omitted(name):
+            return Refusal(NOT_STOPPED, {"group": name, "node": node})
     if local_only:
         return None
     if refusal := _check_restartable(state, groups, now_ns):

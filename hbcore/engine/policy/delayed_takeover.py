@@ -37,7 +37,8 @@ def _may_have_unheard_owner(state: EngineState, group: Group) -> bool:
     """True if the group has been down since this node started, and its last owner may be a server that is too."""
     if not state.uses_majority or group.last_active_ns or state.next_epoch(group) == 1:
         return False
-    return any(not peer.heard_ns and not off.is_departure_relayed(state, peer) for peer in state.server_peers)
+    servers = (peer for peer in state.server_peers if not group.definition.excludes(peer.name))
+    return any(not peer.heard_ns and not off.is_departure_relayed(state, peer) for peer in servers)
 
 
 def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:

@@ -182,6 +182,8 @@ def awaits_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
     """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
+    if group.definition.excludes(node):
+        yield Blocker.EXCLUDED
     yield from _maintenance_blockers(state, node, group, now_ns)
     if node == state.node_name:
         yield from _local_blockers(state, group, now_ns)

@@ -222,7 +222,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
         # A voter that has rebooted lacks the server's last report. It needs a proof, but may not be entitled to fence.
         claimed_ns = now_ns - group.election.since_ns if group.election.vote == state.node_name else 0
-        if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name not in state.config.witnesses:
+        if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name in group.definition.prefer:
             suspects.add(peer.name)
         return peer.name in suspects and all(
             state.peers[node].left or (state.can_fence(node, group) and state.peers[node].unreachable_since_ns)
@@ -291,7 +291,7 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
         if node in survivors and not eligibility.find_blocker(state, node, group, now_ns, ignored)
     ]
     if not reports or not state.is_wanted(group.name):
-        return Obstacle.NO_SUCCESSOR if blocker == Blocker.WITNESS else blocker
+        return Obstacle.NO_SUCCESSOR if blocker in (Blocker.WITNESS, Blocker.EXCLUDED) else blocker
     vote = state.encode_vote(owner.name)
     if any(report.located for report in reports) and all(report.vote != vote for report in reports):
         return Obstacle.NEEDS_PROOF  # the servers saw a shutdown that this node has missed

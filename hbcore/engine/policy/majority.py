@@ -165,7 +165,8 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
         located_by_peer = any(
             report.located and report.digest == group.digest and report.vote in heard_votes for report in reports
         )
-        if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in state.server_peers):
+        servers = (peer for peer in state.server_peers if not group.definition.excludes(peer.name))
+        if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
             group.is_located = True
 
 

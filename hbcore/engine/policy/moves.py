@@ -16,7 +16,7 @@ from hbcore.engine.policy import dependents
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.config_sync import SyncAction, SyncStep
-from hbcore.model.group_change import list_concerned_groups
+from hbcore.model.group_change import list_concerned_groups, list_dropped_nodes
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.override import OmissionOverride
 
@@ -39,7 +39,20 @@ def list_unstopped(state: EngineState, groups: Sequence[GroupDef], now_ns: int) 
     `hbcore.engine.policy.admission` accounts for the other nodes.
     """
     names = {*list_concerned(state, groups), *filter(state.is_omitted, state.groups)}
-    return [name for name in sorted(names) if not _is_stopped_everywhere(state, state.groups[name], now_ns)]
+    unstopped = {name for name in names if not _is_stopped_everywhere(state, state.groups[name], now_ns)}
+    return sorted(unstopped.union(name for name, _, _ in iter_unstopped_drops(state, groups, now_ns)))
+
+
+def iter_unstopped_drops(
+    state: EngineState, groups: Sequence[GroupDef], now_ns: int
+) -> Iterator[tuple[str, str, GroupRunState]]:
+    """Yield (group, node, state) where `groups` exclude a live node that does not report the group as stopped."""
+    for new in groups:
+        if new.excluded and (group := state.groups.get(new.name)):
+            dropped = list_dropped_nodes(group.configured, new)
+            for node, run_state in state.live_run_states(group, now_ns).items():
+                if node in dropped and run_state not in STOPPED_STATES:
+                    yield new.name, node, run_state
 
 
 def _is_stopped_everywhere(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -55,7 +55,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     local_blocker = eligibility.find_local_blocker(state, group, now_ns, ignored)
     if not local_blocker and must_leave_for_agent(state, group, now_ns):
         local_blocker = SCRIPT_MISSING
-    if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):
+    if local_blocker in (Blocker.STOPPED, Blocker.OMITTED, Blocker.EXCLUDED):
         return Placement(None, local_blocker)
     if not home.permits(state, group, state.node_name, now_ns):
         successor = _choose_successor(state, group, now_ns)

@@ -28,7 +28,7 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
     `key_bits` is the strength, in bits, of the weakest accepted authentication key.
     """
     gaps = _find_failover_gaps(state, group, key_bits, now_ns)
-    unfenced = state.config.nodes_without_fencing if group.exclusive and state.config.fencing else ()
+    unfenced = state.config.list_unfenced_nodes(group.definition) if group.exclusive and state.config.fencing else ()
     if unfenced and ("H1", ()) not in gaps:
         gaps.append(("unfenced", (("nodes", ", ".join(unfenced)),)))
     fenceable = (node for node in group.definition.prefer if node in state.config.fenceable_nodes)
@@ -58,7 +58,7 @@ def _lacks_watchdog(state: EngineState, group: Group) -> bool:
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
     config = state.get_fencing_config(group)
     methods = {config.fence_method(node, group.definition) for node in group.definition.prefer}
-    if state.needs_off_proof(group) and not config.nodes_without_fencing and "timeout" not in methods:
+    if state.needs_off_proof(group) and not config.list_unfenced_nodes(group.definition) and "timeout" not in methods:
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))

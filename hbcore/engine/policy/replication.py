@@ -52,15 +52,19 @@ def find_replica(state: EngineState, name: str) -> tuple[Group, Replica] | None:
 
 
 def iter_replicas(state: EngineState) -> Iterator[tuple[Group, Replica]]:
-    """Yield each of this node's replicas once, with the group that uses it. A witness has none."""
+    """Yield each of this node's replicas once, with the group that uses it."""
     found: dict[str, tuple[Group, Replica]] = {}
     for group in state.groups.values():
-        for replica in group.replicas:
+        for replica in group.replicas if _has_replicas(state, group) else ():
             name = replica.name
             if name not in found or _rank_use(state, group, name) > _rank_use(state, found[name][0], name):
                 found[name] = group, replica
-    if found and not state.is_witness:
-        yield from found.values()
+    yield from found.values()
+
+
+def _has_replicas(state: EngineState, group: Group) -> bool:
+    """True if the group uses DRBD, and this node is one of the two that have its data."""
+    return bool(group.replicas) and state.node_name in group.definition.prefer
 
 
 def _rank_use(state: EngineState, group: Group, name: str) -> tuple[bool, ...]:
@@ -158,7 +162,7 @@ def find_local_blocker(state: EngineState, group: Group, now_ns: int) -> str:
 
     Replicas that are already primary do not count, so a running group is never stopped.
     """
-    if not group.replicas or state.is_witness:
+    if not _has_replicas(state, group):
         return ""
     started = {
         entry.resource.drbd_resource for entry in group.lifecycle.resources if entry.state is ResourcePhase.STARTED
@@ -176,7 +180,7 @@ def is_peer_out_of_sync(state: EngineState, group: Group, report: GroupReport) -
 
     A primary relies on its own view, since the peer may notice a broken connection later. Otherwise the peer decides.
     """
-    if not state.is_witness and all(replica.state.is_peer_in_sync for replica in group.replicas):
+    if _has_replicas(state, group) and all(replica.state.is_peer_in_sync for replica in group.replicas):
         return False
     return report.replicas_blocked or any(replica.state.primary for replica in group.replicas)
 
@@ -212,7 +216,7 @@ def authorize_promotion(state: EngineState, name: str, now_ns: int) -> Promotion
 def is_unprotected(state: EngineState, group: Group) -> bool:
     """True if DRBD's configuration on either node is known not to rule out stale data."""
     states = [replica.state for replica in group.replicas]
-    if not state.is_witness and any(one.disk is not DiskState.UNKNOWN and not one.protected for one in states):
+    if _has_replicas(state, group) and any(one.disk is not DiskState.UNKNOWN and not one.protected for one in states):
         return True
     reports = (report for node, report in state.peer_reports(group).items() if node in group.definition.prefer)
     return bool(states) and any(_is_probed(report) and not report.replicas_protected for report in reports)
@@ -240,7 +244,7 @@ def is_peer_booting(state: EngineState, group: Group, peer: PeerView, now_ns: in
 
     A short resync can make this node eligible before that. Fencing the peer then would only interrupt its boot.
     """
-    if not group.replicas or state.is_witness or peer is not find_peer(state, group):
+    if not _has_replicas(state, group) or peer is not find_peer(state, group):
         return False
     return all(
         replica.state.connected

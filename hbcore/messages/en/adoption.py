@@ -63,6 +63,8 @@ MESSAGES = {
     "Copy them to it and, if they cannot be compared, set the group's `hidden_files: accept`",
     "adopt-other-device": "{other} is mounted on {directory}, and would be used instead of {device}. Stop its service, "
     "copy the data if {device} is new, unmount {directory}, and remove it from /etc/fstab",
+    "adopt-mounted-on-excluded": "{device} is mounted on {other} on {node}, where the cluster would never unmount it. "
+    "Unmount it first, or add {node} to the group's nodes.",
     "adopt-other-directory": "{device} is mounted on {other}, and would be corrupted if another node mounted it too. "
     "Unmount it first, or stop the group that has mounted it. If each node has its own disk of that name, set the "
     "group's `disk_claim` to off",

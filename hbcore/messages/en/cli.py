@@ -17,6 +17,8 @@ MESSAGES: dict[str, str] = {
     "systemd:apache2, ocf:heartbeat:mysql::datadir=/srv/mysql",
     "help-group-prefer": "preferred node (default for a new group: where its services already run, or else the node "
     "with the fewest groups)",
+    "help-group-nodes": "the only nodes that may run it; the others need neither its software nor its disks "
+    "('' for all)",
     "help-group-set-name": "name of the group, as in `hbctl group move web node2`",
     "help-group-note": "comment to write above the group in haresources",
     "help-group-policy": "resource policy in hbcore.yaml, as RESOURCE:KEY=VALUE, such as mysql:stop_timeout=120",
@@ -102,6 +104,8 @@ MESSAGES: dict[str, str] = {
     "node-removed-has-keys": "The keys on {node} remain valid until you run `hbctl cluster rotate-key`",
     "node-step-rotate": "Then rotate the keys, if all remaining nodes can be reached over SSH",
     "node-keys-not-rotated": "The keys could not be rotated: {reason}",
+    "node-remove-limited": "{node} is one of only two nodes of group {group}. Use `hbctl node replace`, or run "
+    "`hbctl group edit {group} --nodes NODE,...` first",
     "node-remove-preferred": "{node} is the preferred node of group {group}. Run `hbctl group edit {group} --prefer "
     "NODE` first",
     "node-ucast": "the cluster uses ucast heartbeats, so the address of {node} is required: --ucast DEVICE ADDRESS",
@@ -376,6 +380,7 @@ MESSAGES: dict[str, str] = {
     "show-last-heartbeat": "last heartbeat {age} ago",
     "show-on": "on {node}",
     "show-home": "manual failover, home {node}",
+    "show-excluded": "never runs on {nodes}",
     "show-preferred": "prefers {nodes}",
     "show-preferred-separator": ", then ",
     "show-addresses": Plural("{count} address", "{count} addresses"),

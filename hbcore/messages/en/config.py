@@ -554,6 +554,11 @@ YAML = {
     "arp-untrusted-unfenced": "`arp_replies: untrusted` needs a majority or power fencing: add a witness, or a power "
     "fence device for {nodes}",
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
+    "prefer-excluded": "{node} is not among the group's `nodes`: add it there, or remove it from this list",
+    "nodes-too-few": "group {group} needs at least two `nodes`, or it could not fail over",
+    "nodes-omit-preferred": "{node} is the preferred node of group {group}: add it to `nodes`, or prefer another node",
+    "constraint-excluded-node": "group {group} runs with {other}, which may run on {node}: add {node} to the `nodes` "
+    "of {group}, or limit {other} to the same nodes first",
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",
     "policy-unknown-resource-near": "group {group} has no resource {resource}; did you mean {closest}?",
@@ -858,8 +863,8 @@ MESSAGES: dict[str, str] = {
     "letters, digits and _.+@- characters. Write one drbddisk for each resource",
     "drbddisk-duplicate": "DRBD resource {name} is already promoted by group {owner} (line {other}): move "
     "everything that uses it into one group",
-    "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that run groups, but there are more: "
-    "{nodes}. List the others under `witness` in hbcore.yaml",
+    "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that may run its group, but there are "
+    "more: {nodes}. Limit the group with `nodes` in hbcore.yaml, or with --nodes",
     "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",
     "stale-data-no-drbd": "`stale_data` applies only to DRBD, and group {group} has no drbddisk: remove this setting",
     "drbd-no-power-fencing": "group {group} uses DRBD without power fencing for {nodes}, so even the replica's loss "

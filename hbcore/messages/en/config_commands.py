@@ -119,14 +119,22 @@ MESSAGES: dict[str, str] = {
     "review-reload": "{node} will load its configuration files, which are not in use yet.",
     "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
     "{deadtime}, which works with both the old and the new timing.",
-    "review-two-versions": "Resources move between groups, or a group's first resource or exclusivity changes. The "
-    "groups concerned stop first, and start again with the new configuration.",
+    "review-two-versions": "Resources move between groups, a group loses a node, or its first resource or exclusivity "
+    "changes. The groups concerned stop first, and start again with the new configuration.",
     "review-omitting": "Waiting until the groups concerned have stopped on all nodes.",
     "review-resumes": "The groups that an incomplete change has stopped may start again.",
     "change-needs-stop": "this change requires stopping {groups}. Pass --yes for a restart on the same node. Or run "
     "`{commands}`, repeat the change, and run `hbctl group start GROUP`, which may choose another node.",
     "change-group-unprobed": "this change restarts {group}, which could not start until {node} has probed it. Resolve "
     "what `hbctl group show {group}` reports. To accept the outage, run `hbctl group stop {group}` first.",
+    "change-drops-unstopped": "{node} cannot be removed from the nodes of {group}, which is not known to be stopped "
+    "there. See `hbctl group show {group}`.",
+    "pcmk-drops-unstopped": "{node} cannot be removed from the nodes of {group}, which is not known to be stopped "
+    "there. Move or stop the group first, or fence the node if it is lost.",
+    "change-drops-home": "{node} is the home of {group}, and must remain among its nodes. Move the group first: "
+    "`hbctl group move {group} NODE`.",
+    "change-drops-replica": "{node} has a DRBD replica of {group}, and must remain among its nodes. To use another "
+    "machine, run `hbctl node replace`.",
     "change-not-omitted": "{group} could start during this change. Repeat the command.",
     "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
     "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "

@@ -165,6 +165,7 @@ MESSAGES: dict[str, str] = {
     "cause-config-differs": "configuration differs between nodes",
     "cause-edited-here": "resources edited by hand",
     "cause-witness-here": "node is a witness",
+    "cause-node-excluded": "limited to other nodes",
     "cause-maintenance": "group in maintenance",
     "cause-node-maintenance": "node in maintenance",
     "cause-check-pending": "no health check result yet",
@@ -347,6 +348,7 @@ MESSAGES: dict[str, str] = {
     "standby-may-lead": "{group} stops if {node} becomes the leader while in standby. Exclude it from the election, "
     "for example with Patroni's nofailover tag",
     "why-witness-here": "{node} is a witness: it votes but runs no groups",
+    "why-node-excluded": "the group is limited to other nodes",
     "why-no-quorum": "quorum lost",
     "cause-no-quorum": "quorum lost",
     "alarm-lost-node-quorum": "{node} is unreachable (no heartbeat). Votes: {votes}, needed: {needed}",
@@ -553,6 +555,7 @@ MESSAGES: dict[str, str] = {
     "time. See `hbctl status` on {node}, and then try again",
     "change-stop-failed": "{node} has failed to stop a resource that an earlier change made obsolete. Stop it by hand, "
     "run `hbctl group cleanup {group}` on {node}, and then try again",
+    "plan-leaves-excluded": "because its node is no longer among its nodes",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "fails back automatically to a node that ranks higher",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
@@ -603,6 +606,8 @@ MESSAGES: dict[str, str] = {
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
     "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
     "does not. Run this command on a server",
+    "fence-excluded-unprobed": "only a node that may run the groups of {node} can check whether it still responds. "
+    "Run this command on {other}",
     "witness-cannot-fence": "{node} is a witness, and has no access to fence devices. Run this command on a server",
     "fence-vip-responds": "{node} does not seem to be off: it still responds on {ip}. "
     "If it is off and the network answers for it, run `hbctl fence confirm {node} --ignore-arp`, and see "

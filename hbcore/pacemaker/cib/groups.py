@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib import attributes, clones, constraint_edit, ids, policies, primitives, roles
+from hbcore.pacemaker.cib import attributes, clones, constraint_edit, ids, node_limits, policies, primitives, roles
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 
@@ -33,6 +33,7 @@ class CibGroupSettings(Struct, frozen=True):
         relations: By relation, the other groups or the preferred node. See `constraint_edit.write_relations`.
         clone: Whether it runs as a clone.
         meta: The meta attributes to set; "" removes one.
+        nodes: The only nodes that may run it; an empty list removes the limit.
     """
 
     name: str | None = None
@@ -40,6 +41,7 @@ class CibGroupSettings(Struct, frozen=True):
     relations: Mapping[str, Sequence[str]] = field(default_factory=dict)
     clone: roles.CloneMode | None = None
     meta: Mapping[str, str] = field(default_factory=dict)
+    nodes: Sequence[str] | None = None
 
 
 class CibMemberEdits(Struct, frozen=True):
@@ -384,3 +386,9 @@ def _apply_settings(cib: Element, name: str, settings: CibGroupSettings) -> None
         attributes.write_value(item, attribute, value)
     for kind, others in settings.relations.items():
         constraint_edit.write_relations(cib, name, kind, others)
+    if settings.nodes is not None:
+        node_limits.write_nodes(cib, name, settings.nodes)
+    nodes = node_limits.read_nodes(cib, name)
+    for node in settings.relations.get(constraint_edit.PREFERRED_NODE, ()):
+        if nodes and node not in nodes:
+            raise ControlError("nodes-omit-preferred", group=name, node=node)

@@ -108,7 +108,7 @@ class SimConfigFollower:
 
     def is_valid(self, files: SimFiles) -> bool:
         """False if validation on this node would refuse the files, because they need an agent that it lacks."""
-        return self.machine.name in files.config.witnesses or not self.machine.lacks_agent(*files.config.groups)
+        return not self.machine.lacks_agent(*files.config.list_groups_of(self.machine.name))
 
     def can_reach(self, other: SimConfigFollower) -> bool:
         """True if a request from this machine gets a reply from the daemon of `other`."""

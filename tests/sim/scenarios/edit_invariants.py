@@ -9,15 +9,18 @@ C3  A node does not start a group whose resources are changed by a version that 
     (docs/design/configuration.md#outdated-nodes).
 C4  No command changes resources while a server runs one that an earlier version has removed
     (docs/design/configuration.md#changes).
+C5  No new version excludes a node on which the cluster has started the group and not stopped it.
 """
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter
 
 from hbcore.engine.engine import Engine
-from hbcore.model.config import ClusterConfig, GroupDef
+from hbcore.model.config import ClusterConfig, ConfigVersion, GroupDef
 from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.group_change import list_dropped_nodes
 from hbcore.model.heartbeat import GroupRunState
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.support.sim.cluster.machine import SimMachine
@@ -32,6 +35,7 @@ class EditChecker(MajorityChecker):
     def __init__(self) -> None:
         super().__init__()
         self._given_up: set[int] = set()
+        self._versions: set[ConfigVersion] = set()  # those that some node has committed
         self._commits: Counter[tuple[str, int]] = Counter()  # by node and digest
         self._run_since_boot: dict[str, set[str]] = {}  # the groups that others have run, by the node that booted
         self._read_at_boot: dict[str, tuple[SimConfigFollower, SimVersion, SimFiles]] = {}  # by node
@@ -49,8 +53,21 @@ class EditChecker(MajorityChecker):
         if self._commits[machine.name, new.files.digest] == MAX_EQUAL_COMMITS + 1:
             self._record_violation("L5", "", f"{machine.name} keeps committing the same files")
         self.world.log_event(machine.name, "config-synced", "info", ("version", describe_version(new)))
+        if new.ref not in self._versions:
+            self._versions.add(new.ref)
+            self._check_dropped_nodes(old.config, new.config)
         if lost := old.files.changes - new.files.changes - pending - self._given_up:
             self._record_violation("C1", "", f"{machine.name} dropped the changes {sorted(lost)}")
+
+    def _check_dropped_nodes(self, old: ClusterConfig, new: ClusterConfig) -> None:
+        successors = {group.name: group for group in new.groups}
+        for group, host in itertools.product(old.groups, self.world.machines):
+            if host.name in list_dropped_nodes(group, successors.get(group.name, group)):
+                self.count("dropped nodes")
+                record = host.kernel.records.get(group.name)
+                recorded = {entry.name for entry in record.resources} if record else set()
+                if recorded.intersection(name for _, name in host.kernel.services):
+                    self._record_violation("C5", group.name, f"{host.name} was excluded while it runs the group")
 
     def on_structural_command(self, parent: ClusterConfig) -> None:
         defined = {resource.name for group in parent.groups for resource in group.resources}

@@ -27,7 +27,7 @@ from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND, ConfigVersi
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups
 from hbcore.model.timing import PROFILES
-from tests.sim.scenarios import actions, drills, recovery, routine
+from tests.sim.scenarios import actions, drills, recovery, routine, shapes
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
 from tests.sim.scenarios.edits import (
@@ -88,6 +88,8 @@ class EditScenario:
     def __init__(self, seed: int, *, has_fencing: bool = True, size: int = 0, swarm: Swarm = FULL_MIX) -> None:
         self.rng = rng = RandomStream(seed, "edits")
         default_size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
+        if swarm.limits_groups:
+            default_size, witnesses = (4 if swarm.enables("four-servers", 0.15) else 3), 0
         self._network_rng = RandomStream(seed, "cuts")
         base = with_ping_node(build_cluster(size or default_size, witnesses=witnesses))
         if has_fencing:
@@ -101,6 +103,8 @@ class EditScenario:
         groups = _vary_groups(groups, swarm)
         groups[0] = replace(groups[0], title="main", id="main")  # the others get another ID with a new address
         config = replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3))
+        if swarm.limits_groups:
+            config = shapes.limit_group(config, rng)
         files = SimFiles(with_short_waits(config) if swarm.enables("short-waits", 0.9) else config)
         self.checker = EditChecker()
         all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
@@ -429,7 +433,7 @@ class EditScenario:
         """Leave the last server with only the agents that it needs so far, and shut it down."""
         machine = self.servers[-1].machine
         machine.missing_agents = SERVICES.keys() - {
-            one.kind for group in machine.config.groups for one in group.resources
+            one.kind for group in machine.config.list_groups_of(machine.name) for one in group.resources
         }
         machine.request_shutdown()
         self.world.run(2)
@@ -474,6 +478,8 @@ class EditScenario:
         victim = actions.draw_target(world, self.rng)
         if any(node.has_edits or not is_ancestor(node.head.ref, newest.lineage) for node in self.nodes):
             return  # an alarm is calling for an operator
+        if world.swarm.limits_groups and any(node.machine.omitted_groups for node in self.nodes):
+            return  # likewise, for a change that was interrupted between its two versions
         if not any(
             node.head.ref == newest.ref and node.is_valid(newest.files)
             for node in self.servers

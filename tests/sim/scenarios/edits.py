@@ -24,6 +24,7 @@ from hbcore.model.config import (
     Resource,
 )
 from hbcore.model.group_change import subtract
+from tests.sim.scenarios import shapes
 from tests.support.sim.configs import DEVICE
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm
@@ -66,6 +67,7 @@ CROSS_GROUP_EDITS = {  # by weight
     EditKind.CHANGE_ADDRESS: 1.0,
     EditKind.TOGGLE_EXCLUSIVE: 1.0,
 }
+CHANGE_NODES = "change_nodes"  # not an `EditKind`, because it needs three servers
 MAX_ATTEMPTS = 20  # with the kinds that a run has enabled, none of which may be applicable
 
 
@@ -104,7 +106,7 @@ def _select_kinds(swarm: Swarm) -> list[EditKind]:
     return swarm.sample("edits", EditKind, most=4, least=2)
 
 
-def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[EditKind, ClusterConfig]:
+def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[str, ClusterConfig]:
     """Return an edit that changes the groups, and its result.
 
     Some also change a timer, which needs a hot restart, or replace the fence devices.
@@ -115,6 +117,21 @@ def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[E
     elif draw < 0.4:
         options = (("plug", str(draw)),)
         config = replace(config, fencing=tuple(replace(device, options=options) for device in config.fencing))
+    if swarm.limits_groups and rng.chance(0.6):
+        return CHANGE_NODES, _change_nodes(config, rng, swarm)
+    return _draw_group_edit(config, rng, swarm)
+
+
+def _change_nodes(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> ClusterConfig:
+    """Give a group other nodes, sometimes together with another edit."""
+    if rng.chance(0.25):
+        _, config = _draw_group_edit(config, rng, swarm)
+    while (limited := shapes.limit_group(config, rng)) == config:
+        pass
+    return limited
+
+
+def _draw_group_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[str, ClusterConfig]:
     enabled = _select_kinds(swarm)
     attempts = itertools.count()
     while True:
@@ -125,7 +142,8 @@ def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[E
             continue
         prerequisites = {name for group in groups for name in (*group.starts_after, *group.runs_with)}
         if groups and groups != config.groups and prerequisites <= {group.name for group in groups}:
-            return kind, replace(config, groups=groups)
+            edited = replace(config, groups=groups)
+            return kind, shapes.with_group_nodes(edited) if swarm.limits_groups else edited
 
 
 def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream) -> list[GroupDef]:

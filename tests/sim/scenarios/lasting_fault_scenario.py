@@ -44,6 +44,7 @@ from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm, feature_name
 
 TOPOLOGIES = {(2, 0): 12.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
+LIMITED_TOPOLOGIES = {(3, 0): 8.0, (4, 0): 1.0, (5, 1): 0.5}
 SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall")
 BOOT_LIMIT_S = 20
 FAILBACK_LIMIT_S = 40
@@ -54,7 +55,7 @@ FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
 
 def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
     """Draw a cluster. A pair always has a ping node, and usually fence devices."""
-    nodes, witnesses = rng.weighted_choice(list(TOPOLOGIES.items()))
+    nodes, witnesses = rng.weighted_choice(list((LIMITED_TOPOLOGIES if swarm.limits_groups else TOPOLOGIES).items()))
     config = replace(build_cluster(nodes, 0, witnesses), auto_failback=swarm.enables("failback", 0.4))
     if not swarm.enables("fast-heartbeats", 0.02):
         config = replace(config, timing=SLOW_TIMING)
@@ -69,6 +70,8 @@ def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
     config = shapes.add_group(config, rng, exclusive=rng.chance(0.7))
     for shape in swarm.select("shapes", shapes.SHAPES, least=0):
         config = shape(config, rng)
+    for _ in range(2 if swarm.limits_groups else 0):
+        config = shapes.limit_group(config, rng)
     return config
 
 
@@ -96,8 +99,9 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
 
 def _start_by_hand(world: SimWorld, rng: RandomStream) -> None:
     """Run the services of the exclusive groups on one server, before the cluster has ever started."""
-    kernel = rng.choice(world.machines[: len(world.config.resource_nodes)]).kernel
-    for group in world.config.groups:
+    machine = rng.choice(world.machines[: len(world.config.resource_nodes)])
+    kernel = machine.kernel
+    for group in world.config.list_groups_of(machine.name):
         if group.exclusive and not group.related_groups:
             kernel.services |= {(group.name, one.name) for one in group.resources if one.is_monitored}
 

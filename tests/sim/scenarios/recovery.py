@@ -229,7 +229,7 @@ def approve_takeovers(world: SimWorld, victim: SimMachine | None = None) -> None
 def _is_stranded(machine: SimMachine, group: Group) -> bool:
     assert machine.engine is not None
     state = machine.engine.state
-    if not state.is_enabled(group.name) or state.is_witness:
+    if not state.is_enabled(group.name) or machine.name not in group.definition.prefer:
         return False
     if home.find_blocker(state, group, machine.name, machine.now) in STRANDED_BLOCKERS:
         return True

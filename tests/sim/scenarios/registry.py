@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import traceback
 from collections.abc import Callable
 from typing import Protocol
@@ -21,6 +22,7 @@ from tests.sim.scenarios import (
 )
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.health_observer import HealthObserver
+from tests.support.sim.rng import RandomStream
 from tests.support.sim.run import run_plan
 from tests.support.sim.scenario import draw_plan
 from tests.support.sim.swarm import Swarm
@@ -31,7 +33,7 @@ class SeedRunner(Protocol):
 
 
 class Scenario(Struct, frozen=True):
-    """A kind of run. `share` is its percentage of all runs."""
+    """A kind of run. `share` is its weight among all runs."""
 
     share: int
     run_seed: SeedRunner
@@ -48,6 +50,14 @@ def _run_two_nodes(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Sw
     return run_plan(draw_plan(seed, swarm=swarm), on_start=on_start)
 
 
+def _run_limited(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Swarm) -> object:
+    """Run another scenario with at least three servers, and with groups that are limited to some of them."""
+    swarm = copy.copy(swarm)  # `FULL_MIX` is shared
+    swarm.limits_groups = True
+    name = RandomStream(seed, "limited").weighted_choice([("edits", 6.0), ("lasting", 3.5), ("replication", 0.5)])
+    return SCENARIOS[name].run_seed(seed, on_start, swarm=swarm)
+
+
 SCENARIOS = {
     "lasting": Scenario(31, lasting_fault_scenario.run_seed),
     "stepwise": Scenario(15, stepwise_scenario.run_seed),
@@ -58,6 +68,7 @@ SCENARIOS = {
     "two-node": Scenario(3, _run_two_nodes),
     "majority": Scenario(1, random_cluster.run_seed),
     "membership": Scenario(1, membership_scenario.run_seed),
+    "limited": Scenario(5, _run_limited),
 }
 
 

@@ -26,7 +26,7 @@ from hbcore.engine.engine import Engine
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
-from tests.sim.scenarios import actions
+from tests.sim.scenarios import actions, shapes
 from tests.support.sim import faults, majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.drbd import SimVolume
@@ -82,14 +82,16 @@ class ActivityChecker(MajorityChecker):
                 self.activity = f"{machine.name} {effect.code if type(effect) is LogEvent else type(effect).__name__}"
 
 
-def _draw_config(rng: RandomStream) -> ClusterConfig:
-    witnesses, groups = int(rng.chance(0.4)), 1 + rng.chance(0.3)
+def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
+    witnesses, groups = int(rng.chance(0.4) or swarm.limits_groups), 1 + rng.chance(0.3)
     config = build_cluster(2 + witnesses, groups, witnesses, groups)
     stale_data = StaleData.ALLOW if rng.chance(0.1) else StaleData.CONFIRM
     definitions = [replace(with_drbd(group, f"r{n}"), stale_data=stale_data) for n, group in enumerate(config.groups)]
     if rng.chance(0.3):
         definitions = list(map(_with_short_timeouts, definitions))
     config = replace(config, groups=tuple(definitions), timing=TIMING, auto_failback=rng.chance(0.3))
+    if swarm.limits_groups:  # the third node is a server without replicas
+        config = shapes.with_group_nodes(replace(config, witnesses=()))
     if rng.chance(0.7):
         config = with_fence_devices(config)
     elif witnesses and rng.chance(0.5):
@@ -243,7 +245,7 @@ def run_seed(
 ) -> MajorityRunResult:
     """Draw a cluster and up to seven faults from the seed, and run the three phases."""
     rng, checker = RandomStream(seed, "replication"), ActivityChecker()
-    world = SimWorld(_draw_config(rng), checker, seed=seed, swarm=swarm)
+    world = SimWorld(_draw_config(rng, swarm), checker, seed=seed, swarm=swarm)
     servers, protection = _list_servers(world), rng.weighted_choice(list(PROTECTION.items()))
     interface = DEVICE if rng.chance(0.3) else ""
     for volume in world.volumes.values():

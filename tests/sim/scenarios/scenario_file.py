@@ -1,4 +1,4 @@
-"""Parse and run scripted two-node scenarios.
+"""Parse and run scripted scenarios, in which two nodes run the groups.
 
 The same text always produces the same log, which consists of message codes and arguments. The syntax is:
 
@@ -8,6 +8,7 @@ The same text always produces the same log, which consists of message codes and 
     with neighbors         other hosts on eth0 respond too
     with fencing           both nodes have a power fence device
     with timed-takeover    the exclusive groups have `unfenced_disk: accept`
+    with excluded-server   node3 is a third server, and the `nodes` of all groups omit it
     scripts 900            the duration of a start or stop, in ms
     disk 50                the duration of a write, in ms
     2.0 boot node2         boot a node at this time, in seconds, instead of at 0
@@ -28,14 +29,18 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
+from tests.sim.scenarios.shapes import with_group_nodes
 from tests.support.sim import faults, scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.world import SimLogEntry, SimWorld
 from tests.support.sim.configs import with_fence_devices, with_timed_takeover
 from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.run import boot_machine, build_world
 from tests.support.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
+
+ALL_NODES = (*NODE_NAMES, "node3")
 
 
 class ScenarioSyntaxError(ValueError):
@@ -51,8 +56,9 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     kinds, devices, disabled, duration_s = ["non-exclusive"], [SERVICE_INTERFACE], set[str](), 30.0
     has_neighbors, has_fencing, agent, disk_latency_ns = False, False, AgentBehavior(), MS
     is_timed = False
+    nodes: tuple[str, ...] = NODE_NAMES
     fault_specs: list[FaultSpec] = []
-    boot_times_ns = [0, 0]
+    boot_times_ns = [0, 0, 0]
     for line_number, line in enumerate(text.splitlines(), 1):
         words = line.split("#")[0].split()
         try:
@@ -71,6 +77,8 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     has_fencing = True
                 case ["with", "timed-takeover"]:
                     is_timed = True
+                case ["with", "excluded-server"]:
+                    nodes = ALL_NODES
                 case ["scripts", ms]:
                     agent = AgentBehavior(int(ms) * MS, int(ms) * MS)
                 case ["disk", ms]:
@@ -78,9 +86,9 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                 case ["ends", seconds]:
                     duration_s = float(seconds)
                 case [at_s, "boot", node]:
-                    boot_times_ns[NODE_NAMES.index(node)] = int(float(at_s) * SECOND)
+                    boot_times_ns[nodes.index(node)] = int(float(at_s) * SECOND)
                 case [at_s, kind, *rest]:
-                    fault_specs.append(_parse_fault(int(float(at_s) * SECOND), kind, rest))
+                    fault_specs.append(_parse_fault(int(float(at_s) * SECOND), kind, rest, nodes))
                 case _:
                     raise ValueError(line)
         except (ValueError, KeyError, IndexError) as error:
@@ -88,16 +96,18 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     groups = tuple(scenario.build_group(index, kind, NODE_NAMES) for index, kind in enumerate(kinds))
     links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
     pings = () if "ping" in disabled else (scenario.PING_NODE_IP,)
-    config = ClusterConfig("story", NODE_NAMES, links, pings, groups, Timing(), "failback" not in disabled)
+    config = with_group_nodes(ClusterConfig("story", nodes, links, pings, groups, Timing(), "failback" not in disabled))
     config = with_timed_takeover(config) if is_timed else config
-    supports_guard = ("guard" not in disabled,) * 2
+    supports_guard = ("guard" not in disabled,) * len(nodes)
     plan = RunPlan(
         0,
         with_fence_devices(config) if has_fencing else config,
+        ppm=(0.0,) * len(nodes),
+        offset_ns=(0,) * len(nodes),
         has_neighbors=has_neighbors,
         supports_guard=supports_guard,
-        boot_times_ns=(boot_times_ns[0], boot_times_ns[1]),
-        disk_latency_ns=(disk_latency_ns, disk_latency_ns),
+        boot_times_ns=tuple(boot_times_ns[: len(nodes)]),
+        disk_latency_ns=(disk_latency_ns,) * len(nodes),
         agent=agent,
         faults=tuple(fault_specs),
         drbd_protected="drbd-protection" not in disabled,
@@ -105,15 +115,15 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     return plan, duration_s
 
 
-def _parse_fault(at_ns: int, kind: str, words: list[str]) -> FaultSpec:
+def _parse_fault(at_ns: int, kind: str, words: list[str], nodes: tuple[str, ...]) -> FaultSpec:
     fault = FaultSpec(at_ns, kind, device=SERVICE_INTERFACE)
     if kind not in faults.INJECTORS:
         raise KeyError(kind)
     detail: list[str] = []
     rest = iter(words)
     for word in rest:
-        if word in NODE_NAMES:
-            fault = replace(fault, node=NODE_NAMES.index(word))
+        if word in nodes:
+            fault = replace(fault, node=nodes.index(word))
         elif word in (scenario.SERVICE_INTERFACE, scenario.HEARTBEAT_INTERFACE):
             fault = replace(fault, device=word)
         elif word == "for":
@@ -132,7 +142,7 @@ def run_scenario(
 
     The world's log has the nodes' events, the faults, and each change of where a group is active.
     """
-    checker = InvariantChecker(check_accuracy=False)
+    checker = MajorityChecker() if plan.config.uses_majority else InvariantChecker(check_accuracy=False)
     world = build_world(plan, checker)
     on_start(world)
     for index, boot_ns in enumerate(plan.boot_times_ns):
@@ -147,7 +157,7 @@ def run_scenario(
             current = world.active_nodes(group)
             if current == previous:
                 continue
-            for index in (0, 1):
+            for index in range(len(world.machines)):
                 if (index in current) is not (index in previous):
                     code = "sim-serving" if index in current else "sim-not-serving"
                     world.log_event("", code, "info", ("node", world.machines[index].name), ("group", group))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from hbcore.model.config import (
@@ -169,6 +170,40 @@ def _untrusted_arp(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
 
 def _fenced_node_stays_off(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     return replace(config, fencing=tuple(replace(device, reboot=False) for device in config.fencing))
+
+
+def limit_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
+    """Draw anew the nodes of one group. It is not in `SHAPES`, because it needs three servers.
+
+    The groups that it runs with, or that run with it, lose or gain nodes as far as hbcore.yaml requires.
+    """
+    servers = list(config.resource_nodes)
+    nodes = [servers.pop(rng.choice(range(len(servers)))) for _ in range(rng.choice((2, 2, 3)))]
+    prefer = {group.name: group.prefer for group in config.groups}
+    chosen = rng.choice(config.groups)
+    prefer[chosen.name] = tuple(nodes)
+    groups = {group.name: group for group in config.groups}
+    while chosen.runs_with:
+        chosen = groups[chosen.runs_with[0]]
+        prefer[chosen.name] = tuple(nodes)
+    return with_group_nodes(
+        replace(config, groups=tuple(replace(one, prefer=prefer[one.name]) for one in config.groups))
+    )
+
+
+def with_group_nodes(config: ClusterConfig) -> ClusterConfig:
+    """Let each group run wherever its primary may, and exclude the other servers that its `prefer` omits."""
+    groups = {group.name: group for group in config.groups}
+
+    def list_nodes(group: GroupDef) -> tuple[str, ...]:
+        inherited = (node for name in group.runs_with for node in list_nodes(groups[name]))
+        return tuple(dict.fromkeys((*group.prefer, *inherited)))
+
+    def limit(group: GroupDef) -> GroupDef:
+        excluded = tuple(node for node in config.resource_nodes if node not in list_nodes(group))
+        return replace(group, prefer=list_nodes(group), excluded=excluded or UNSET)
+
+    return replace(config, groups=tuple(map(limit, config.groups)))
 
 
 SHAPES: dict[Shape, float] = {

@@ -61,9 +61,9 @@ class RunPlan(Struct, frozen=True):
     offset_ns: tuple[int, ...] = (0, 0)
     noise: NetworkNoise = field(default_factory=NetworkNoise)
     has_neighbors: bool = False
-    supports_guard: tuple[bool, bool] = (True, True)
+    supports_guard: tuple[bool, ...] = (True, True)
     boot_times_ns: tuple[int, ...] = (0, 0)
-    disk_latency_ns: tuple[int, int] = (MS, MS)
+    disk_latency_ns: tuple[int, ...] = (MS, MS)
     agent: AgentBehavior = field(default_factory=AgentBehavior)
     faults: tuple[FaultSpec, ...] = ()
     check_accuracy: bool = False

@@ -25,10 +25,12 @@ class Swarm:
 
     Attributes:
         features: By category, the names of the features that have been chosen so far.
+        limits_groups: Groups are limited to some nodes. Only the scenario "limited" sets this.
     """
 
     def __init__(self, seed: int | None) -> None:
         self._seed = seed
+        self.limits_groups = False
         self.features: dict[str, list[str]] = {}
 
     def select(self, category: str, weights: Mapping[T, float], most: int = 3, least: int = 1) -> dict[T, float]:

@@ -215,7 +215,8 @@ class SimMachine:
         self.frozen = False
         self._boot_id += 1
         if self.name in self.config.resource_nodes and self.starts_enabled_services:
-            self.kernel.services |= self.world.enabled_services
+            absent = {group.name for group in self.config.groups if group.excludes(self.name)}
+            self.kernel.services |= {key for key in self.world.enabled_services if key[0] not in absent}
         self.start_hbcored()
 
     def power_off(self) -> None:

@@ -283,9 +283,16 @@ class InvariantChecker:
         for effect in effects:
             if type(effect) is RunOperation and effect.operation == "start":
                 self._check_start(machine, engine, effect)
+            if type(effect) is RunOperation and engine.state.groups[effect.group].definition.excludes(machine.name):
+                self._check_excluded_operation(machine, effect)
         self.ordering.on_step(machine, engine, effects)
         if len(effects) > MAX_EFFECTS_PER_STEP:
             self._record_violation("S7", "", f"{len(effects)} effects in one step")
+
+    def _check_excluded_operation(self, machine: SimMachine, run: RunOperation) -> None:
+        """An excluded node may only probe and stop a group, and only while it has a record of it."""
+        if run.operation == "start" or run.group not in machine.kernel.records:
+            self._record_violation("S1", run.group, f"{machine.name} is excluded, but ran {run.operation}")
 
     def _check_acquisition(self, machine: SimMachine, engine: Engine, group: Group) -> None:
         """Check new ownership (S2): a rule granted it, not too early, and any release by the peer was genuine."""

@@ -167,7 +167,9 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
         case Obstacle.TOO_FEW_VOTES | Obstacle.ABSTAINING:  # a node that has started does not vote for a deadtime
             started_ns = max(node.started_ns for node in records)
             return is_disturbed or world.now - started_ns <= machine.config.timing.deadtime_ns
-        case Obstacle.LEFT_TO_PEER | Blocker.WITNESS | Blocker.UNPROBED | "owner-silent" | "owner-waits":
+        case Obstacle.LEFT_TO_PEER | Blocker.WITNESS | Blocker.EXCLUDED | Blocker.UNPROBED:
+            return is_disturbed
+        case "owner-silent" | "owner-waits":
             return is_disturbed
     # Any other reason needs some fault or command that keeps the group from one of its nodes.
     servers = [one for one in members if one.name in group.prefer]
