@@ -1,4 +1,4 @@
-"""The default directories of hbcored, which environment variables can override."""
+"""The default directories of hbcored, which environment variables can override, and the names of files in them."""
 
 from __future__ import annotations
 
@@ -9,6 +9,10 @@ DEFAULT_RUNTIME_DIR = "/run/hbcore"
 LOCK_FILE = "hbcored.lock"  # in the runtime directory; see hbcore.host.process.instance_lock
 PACEMAKER_LOCK_FILE = "hbtui-pacemaker.lock"  # in the runtime directory; locked while that service runs
 LAB_MARKER = "/.hbcore-lab"  # exists on the nodes of hbcore.lab, which share the kernel of the real machine
+TUNNEL_KEY = "tunnel.key"  # a server's credential
+TUNNEL_PEM = "tunnel.pem"  # a witness's credential
+TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
+KEY_FILES = ("authkeys", *TUNNEL_FILES)
 
 
 def is_present(path: Path) -> bool:

@@ -56,6 +56,7 @@ class ServiceProfile(NamedTuple):
         recovery: For a database that can recover while its unit is active.
         kill_after_s: The default of `kill_after`, or 0 for none.
         log_file: Where it logs what is not in the journal, or "".
+        config_files: The files that `hbctl doctor` compares between the nodes. A directory stands for all below it.
     """
 
     role: Literal["database", "web", ""]
@@ -67,14 +68,28 @@ class ServiceProfile(NamedTuple):
     recovery: RecoveryQuery | None = None
     kill_after_s: int = 0
     log_file: str = ""
+    config_files: tuple[str, ...] = ()
 
 
 # A database that has died refuses connections at once, so only one that is busy or hangs gets this long.
 _PATIENT = {"interval": "2", "timeout": "15"}
 
 
+def _list_below(directory: str, *names: str) -> tuple[str, ...]:
+    return tuple(f"{directory}/{name}" for name in names)
+
+
+_POSTGRESQL_FILES = ("postgresql.conf", "pg_hba.conf", "pg_ident.conf")
+
+
 def _define_postgresql(
-    unit: str, pg_isready: str, data_dir: str, log_file: str, data_query: DataQuery | None = None
+    unit: str,
+    pg_isready: str,
+    data_dir: str,
+    log_file: str,
+    data_query: DataQuery | None = None,
+    *,
+    config_files: tuple[str, ...],
 ) -> ServiceProfile:
     # The check's own timeout replaces that of pg_isready. As root, each run would log a failed login.
     command = f"{pg_isready} --timeout 0"
@@ -88,6 +103,7 @@ def _define_postgresql(
         recovery=RecoveryQuery(command, "postgres", "rejecting connections"),
         kill_after_s=30,  # its units wait for an hour, and a shutdown that is requested early in a recovery never ends
         log_file=log_file,
+        config_files=config_files,
     )
 
 
@@ -99,6 +115,10 @@ def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
         data_query=DataQuery("my_print_defaults mysqld server mariadb mariadbd", "^--datadir=(/.*)$", "/var/lib/mysql"),
         check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
         kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
+        config_files=(
+            *_list_below("/etc/mysql", "my.cnf", "conf.d", "mariadb.conf.d", "mysql.conf.d"),
+            *_list_below("/etc", "my.cnf", "my.cnf.d"),
+        ),
     )
 
 
@@ -110,32 +130,81 @@ PROFILES = (
         "/var/lib/postgresql",
         "/var/log/postgresql/postgresql-{version}-{cluster}.log",
         DataQuery("pg_conftool --short {version} {cluster} show data_directory", "^(/.*)$"),
+        config_files=("/etc/postgresql/{version}/{cluster}",),
     ),
     _define_postgresql(  # the RPMs of postgresql.org
         r"postgresql-(?P<version>\d+)",
         "/usr/pgsql-{version}/bin/pg_isready",
         "/var/lib/pgsql",
         "/var/lib/pgsql/{version}/data/log",
+        config_files=_list_below("/var/lib/pgsql/{version}/data", *_POSTGRESQL_FILES),
     ),
-    _define_postgresql("postgresql", "pg_isready", "/var/lib/pgsql", "/var/lib/pgsql/data/log"),  # Red Hat
+    _define_postgresql(
+        "postgresql",
+        "pg_isready",
+        "/var/lib/pgsql",
+        "/var/lib/pgsql/data/log",
+        config_files=(*_list_below("/var/lib/pgsql/data", *_POSTGRESQL_FILES), "/etc/postgresql"),
+    ),  # Red Hat
     _define_mysql("mariadb", "mariadb-admin"),
     _define_mysql("mysqld?", "mysqladmin"),
-    ServiceProfile("database", "redis(-server)?", data_dir="/var/lib/redis"),
-    ServiceProfile("web", "apache2?", is_exclusive=False, log_file="/var/log/apache2/error.log"),
-    ServiceProfile("web", "httpd", is_exclusive=False, log_file="/var/log/httpd/error_log"),
-    ServiceProfile("web", "nginx", is_exclusive=False, log_file="/var/log/nginx/error.log"),
-    ServiceProfile("web", "lighttpd", is_exclusive=False, log_file="/var/log/lighttpd/error.log"),
-    ServiceProfile("web", "caddy", is_exclusive=False),
-    ServiceProfile("", "haproxy", is_exclusive=False),
+    ServiceProfile(
+        "database",
+        "redis(-server)?",
+        data_dir="/var/lib/redis",
+        config_files=("/etc/redis/redis.conf", "/etc/redis.conf"),
+    ),
+    ServiceProfile(
+        "web",
+        "apache2?",
+        is_exclusive=False,
+        log_file="/var/log/apache2/error.log",
+        config_files=_list_below(
+            "/etc/apache2", "apache2.conf", "ports.conf", "envvars", "conf-enabled", "mods-enabled", "sites-enabled"
+        ),
+    ),
+    ServiceProfile(
+        "web",
+        "httpd",
+        is_exclusive=False,
+        log_file="/var/log/httpd/error_log",
+        config_files=_list_below("/etc/httpd", "conf", "conf.d", "conf.modules.d"),
+    ),
+    ServiceProfile(
+        "web",
+        "nginx",
+        is_exclusive=False,
+        log_file="/var/log/nginx/error.log",
+        config_files=_list_below(
+            "/etc/nginx", "nginx.conf", "conf.d", "default.d", "modules-enabled", "sites-enabled", "snippets"
+        ),
+    ),
+    ServiceProfile(
+        "web",
+        "lighttpd",
+        is_exclusive=False,
+        log_file="/var/log/lighttpd/error.log",
+        config_files=_list_below("/etc/lighttpd", "lighttpd.conf", "modules.conf", "conf.d", "conf-enabled"),
+    ),
+    ServiceProfile("web", "caddy", is_exclusive=False, config_files=("/etc/caddy",)),
+    ServiceProfile("", "haproxy", is_exclusive=False, config_files=("/etc/haproxy",)),
     # The units of the NFS server and of WireGuard stay active when their service, which is in the kernel, is gone.
-    ServiceProfile("", "nfs-(kernel-)?server", check={"tcp": "2049"}),
+    ServiceProfile(
+        "",
+        "nfs-(kernel-)?server",
+        check={"tcp": "2049"},
+        config_files=_list_below("/etc", "exports", "exports.d", "nfs.conf", "nfs.conf.d"),
+    ),
     ServiceProfile(
         "",
         r"wg-quick@(?P<interface>[\w=+.-]+)",
         is_exclusive=False,
         check={"run": "wg show {interface} listen-port", "interval": "1"},
+        config_files=("/etc/wireguard/{interface}.conf",),
     ),
-    ServiceProfile("", "smbd?", check={"tcp": "445"}, log_file="/var/log/samba/log.smbd"),
+    ServiceProfile(
+        "", "smbd?", check={"tcp": "445"}, log_file="/var/log/samba/log.smbd", config_files=("/etc/samba/smb.conf",)
+    ),
 )
 
 # An OCF agent, its parameter, the values that name a package's own data, and that package's units.
@@ -162,6 +231,7 @@ def find_profile(name: str) -> ServiceProfile | None:
                 data_query=query and query._replace(command=query.command.format_map(values)),
                 recovery=recovery and recovery._replace(command=recovery.command.format_map(values)),
                 log_file=profile.log_file.format_map(values),
+                config_files=tuple(path.format_map(values) for path in profile.config_files),
             )
     return None
 

@@ -14,6 +14,7 @@ _KEY_LABELS = {
     "delete": "Del",
     "space": "Space",
     "plus": "+",
+    "percent_sign": "%",
     "left_square_bracket": "[",
     "right_square_bracket": "]",
     "left_curly_bracket": "{",

@@ -49,6 +49,7 @@ from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.palette import PaletteProvider
 from screens.message_row import DialogMessageRow, ShownMessage
+from screens.pages import doctor, report
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
 from screens.pages.overrides import OverridesPage
@@ -73,10 +74,12 @@ TICK_S = 0.25  # the one timer of an idle TUI
 
 # Only the last tab may be hidden, so that the numbers have no gap and are the same in every cluster.
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, ConfigurationTab, RisksTab, LoadBalancerTab)
-PAGES = (AlarmsPage, ClustersPage, OverridesPage, RollPage, SettingsPage, WhatIfPage)  # those with actions of their own
+PAGES = (  # those with actions of their own
+    AlarmsPage, ClustersPage, doctor.DoctorPage, OverridesPage, report.ReportPage, RollPage, SettingsPage, WhatIfPage,
+)  # fmt: skip
 ACTION_MODULES = (
     filter_actions, node, drbd, group, resource, edit_group, membership, incident, history, session, setup,
-    roll_actions,
+    roll_actions, doctor, report,
     demo_actions,
 )  # fmt: skip
 

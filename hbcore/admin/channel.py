@@ -142,6 +142,16 @@ class RemoteChannel:
         return self._client
 
 
+class ThreadedChannel:
+    """Makes the queries of a channel awaitable, for code that the TUI shares. Send it only one at a time."""
+
+    def __init__(self, channel: AdminChannel) -> None:
+        self._channel = channel
+
+    async def query(self, request: QueryRequest[T]) -> T:
+        return await asyncio.to_thread(self._channel.query, request)
+
+
 @contextlib.contextmanager
 def _report_interruption(on_progress: ProgressCallback) -> Iterator[None]:
     try:

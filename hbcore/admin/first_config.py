@@ -16,8 +16,8 @@ from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.messages import format_message
 from hbcore.model.config import Address
-from hbcore.model.keys import TUNNEL_KEY
 from hbcore.model.timing import PROFILES
+from hbcore.paths import TUNNEL_KEY
 from hbcore.redact import mask_secrets
 
 

@@ -24,7 +24,8 @@ from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys, tunnel_key
 from hbcore.file_text import decode_text, encode_text
 from hbcore.messages.coded_text import coded
-from hbcore.model.keys import KEY_FILES, Keyring
+from hbcore.model.keys import Keyring
+from hbcore.paths import KEY_FILES
 from hbcore.tunnel import credentials
 
 AUTHKEYS_FILE = "authkeys"

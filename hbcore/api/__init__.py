@@ -6,5 +6,6 @@ and the role that each requires. docs/reference/api.json describes the stable on
 A request travels from `client`, locally or over SSH, to `server`, which authorizes it and calls a
 `backend.ClusterBackend`. hbcored has one backend and `hbcore.pacemaker` another. Both ends decode their input with
 `sanitize`, and report failures as `errors.ControlError`. `analysis` derives health, split-brain alarms and history
-deltas from the statuses that the API returns. `action_commands` renders an action as an hbctl command line.
+deltas from the statuses that the API returns. `doctor` diagnoses the nodes' setup. `action_commands` renders an action
+as an hbctl command line.
 """

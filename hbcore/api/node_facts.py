@@ -10,6 +10,8 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from hbcore.messages.coded_text import MessageRef
+
 MAX_ITEMS = 256  # for every list
 MAX_TEXT_CHARS = 1000
 BoundedText = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
@@ -30,6 +32,7 @@ class ConfigProblemFact(msgspec.Struct, frozen=True):
     """An error, warning or suggestion from `hbctl config check`.
 
     `location` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
+    `text_ref` lets the client translate `text`.
     """
 
     location: BoundedText
@@ -37,6 +40,7 @@ class ConfigProblemFact(msgspec.Struct, frozen=True):
     code: BoundedText
     text: BoundedText
     kind: BoundedText = ""
+    text_ref: MessageRef | None = None
 
 
 class ServiceFact(msgspec.Struct, frozen=True):
@@ -159,6 +163,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         enabled_at_boot: Whether hbcored is enabled at boot; also True if that is in `unchecked`.
         alarms: The codes of hbcored's alarms.
         critical_incidents: The titles of the critical incidents that hbcored sees.
+        incident_refs: For some of those titles, the code and arguments from which the client translates it.
         files: The digests of the configuration files.
         mounts: The groups' file systems; none on a witness.
         audited: Whether auditd logs every nftables commit, of which hbcored can make 20 per second.
@@ -189,6 +194,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     enabled_at_boot: bool = True
     alarms: Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)] = []
     critical_incidents: BoundedTextList = []
+    incident_refs: Annotated[dict[BoundedText, MessageRef], Meta(max_length=MAX_ITEMS)] = {}
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
     mounts: Annotated[list[MountFact], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False

@@ -19,8 +19,8 @@ from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tun
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.file_text import decode_text
 from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity, has_errors
-from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
-from hbcore.paths import is_present
+from hbcore.model.keys import Keyring
+from hbcore.paths import TUNNEL_KEY, TUNNEL_PEM, is_present
 from hbcore.suggestions import find_closest
 
 MAX_FILE_BYTES = 64 * 1024

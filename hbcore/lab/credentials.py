@@ -8,7 +8,7 @@ from pathlib import Path
 from hbcore.config.load import HBCORE_YAML
 from hbcore.config.parsers import tunnel_key
 from hbcore.host.storage.secret_files import write_secret
-from hbcore.model.keys import TUNNEL_FILES, TUNNEL_KEY, TUNNEL_PEM
+from hbcore.paths import TUNNEL_FILES, TUNNEL_KEY, TUNNEL_PEM
 from hbcore.tunnel import credentials
 
 

@@ -15,6 +15,7 @@ from typing import Literal
 from msgspec import UNSET, Struct, UnsetType, msgpack
 from msgspec.structs import replace
 
+from hbcore.fence_agents import RESET_ONLY_FENCE_AGENTS, STORAGE_FENCE_AGENTS
 from hbcore.model.override import Override
 from hbcore.service_profiles import ServiceProfile, find_profile, list_package_units
 
@@ -740,10 +741,6 @@ class Respawn(Struct, frozen=True):
     user: str
     argv: tuple[str, ...]
     location: SourceLocation = SourceLocation("")
-
-
-STORAGE_FENCE_AGENTS = ("fence_scsi", "fence_mpath")
-RESET_ONLY_FENCE_AGENTS = ("fence_sbd",)
 
 
 class FenceDevice(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""The keys that authenticate heartbeats, as listed in authkeys, and the names of all files with keys.
+"""The keys that authenticate heartbeats, as listed in authkeys.
 
 A secret must never appear in a repr, a log or an error message.
 """
@@ -11,10 +11,6 @@ from msgspec import Struct
 
 MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (docs/design/index.md#protection-gaps, H7)
 MIN_GENERATED_KEY_DIGITS = 16  # 64 bits, as the instructions for heartbeat commonly generate
-TUNNEL_KEY = "tunnel.key"  # a server's credential
-TUNNEL_PEM = "tunnel.pem"  # a witness's credential
-TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
-KEY_FILES = ("authkeys", *TUNNEL_FILES)
 RELOADED_CODE = "authkeys-reloaded"
 INCOMPATIBLE_CODE = "reload-keys-incompatible"
 RELOAD_RESULT_CODES = (RELOADED_CODE, INCOMPATIBLE_CODE, "authkeys-invalid")  # the events that answer a SIGHUP

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import tunnel_key
 from hbcore.file_text import decode_text
-from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM
+from hbcore.paths import TUNNEL_KEY, TUNNEL_PEM
 
 
 def read_keys(files: Mapping[str, bytes | None]) -> list[bytes]:

@@ -18,8 +18,10 @@ COLUMNS = {"en": "| Key | Action | Description | ID |", "zh": "| 按键 | 操作
 PAGE_OPENERS = {
     "AlarmsPage": "ui.alarm",
     "ClustersPage": "ui.clusters",
+    "DoctorPage": "ui.doctor",
     "OverridesPage": "ui.overrides",
     "RollPage": "cluster.roll",
+    "ReportPage": "ui.report",
     "SettingsPage": "ui.settings",
     "WhatIfPage": "node.simulate_loss",
 }

@@ -39,7 +39,7 @@ from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import StoreSnapshot, VersionStore, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, has_errors, is_shared_secret
-from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
+from hbcore.paths import KEY_FILES, TUNNEL_FILES
 
 STAGING_PREFIX = ".hbcore-"
 STALE_AFTER_S = 600.0  # far longer than any validation takes

@@ -21,8 +21,8 @@ from hbcore.file_text import decode_text, encode_text
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import ClusterConfig, Problem, Severity
-from hbcore.model.keys import TUNNEL_KEY
 from hbcore.pasted_text import find_in_value
+from hbcore.paths import TUNNEL_KEY
 from hbcore.redact import find_secrets, mask_config_line
 
 EXPOSURE_CODES = (

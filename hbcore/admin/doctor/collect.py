@@ -51,10 +51,9 @@ from hbcore.host.services import (
     is_enabled_at_boot,
     query_units,
 )
-from hbcore.messages import format_message
+from hbcore.messages.coded_text import coded, ref_of
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity
-from hbcore.model.keys import TUNNEL_FILES
-from hbcore.paths import is_present
+from hbcore.paths import TUNNEL_FILES, is_present
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
@@ -129,12 +128,13 @@ def _add_unchecked(facts: NodeFacts, item: UncheckedFact) -> NodeFacts:
 
 def _add_status(facts: NodeFacts, status: ClusterStatus, config: ClusterConfig | None) -> NodeFacts:
     names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
-    critical = [incident for incident in list_incidents(status) if incident.state == "critical"]
+    titles = [incident.title for incident in list_incidents(status) if incident.state == "critical"][:MAX_ITEMS]
     return replace(
         facts,
         local_groups=[names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS],
         alarms=[alarm.code for alarm in status.alarms][:MAX_ITEMS],
-        critical_incidents=[str(incident.title.text) for incident in critical][:MAX_ITEMS],
+        critical_incidents=[str(title.text) for title in titles],
+        incident_refs={str(title.text): ref for title in titles if (ref := ref_of(title.coded))},
         links=[LinkFact(link.name, link.peer, link.state, link.reason or "") for link in status.links][:MAX_ITEMS],
     )
 
@@ -223,7 +223,7 @@ def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[Conf
             f":{problem.location.line}" if problem.location.line else ""
         )
         args = dict(problem.args)
-        text = format_message(problem.code, **args)
+        text = coded(problem.code, **args)
         kind = args.get("kind", "")
         converted.append(
             ConfigProblemFact(
@@ -232,6 +232,7 @@ def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[Conf
                 problem.code,
                 text[:MAX_TEXT_CHARS],
                 kind[:MAX_TEXT_CHARS],
+                ref_of(text),
             )
         )
     return converted[:MAX_ITEMS]

@@ -32,8 +32,7 @@ from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_modes import PRIVATE_MODE, choose_mode
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents, VersionStore
 from hbcore.model.config import Severity, is_shared_secret
-from hbcore.model.keys import TUNNEL_FILES
-from hbcore.paths import get_state_dir
+from hbcore.paths import TUNNEL_FILES, get_state_dir
 
 HOST_FILES = (*CONFIG_FILES, *TUNNEL_FILES)
 

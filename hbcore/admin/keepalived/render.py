@@ -17,8 +17,8 @@ from hbcore.config.parsers.ha_cf_links import MCAST6_EXAMPLE, MCAST_EXAMPLE
 from hbcore.config.syntax.lines import shorten
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model.config import SECOND, CheckDef, CheckKind, HookEvent, SourceLocation
-from hbcore.model.keys import TUNNEL_KEY
 from hbcore.model.timing import STANDARD
+from hbcore.paths import TUNNEL_KEY
 
 MAX_LINE_CHARS = 100  # a longer group is written with one resource per line
 

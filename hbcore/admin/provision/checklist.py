@@ -7,11 +7,10 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.admin.doctor.rules import MISSING_AGENT_CODES, DoctorFinding
 from hbcore.admin.provision.plan import ProvisionStep
+from hbcore.api.doctor.rules import MISSING_AGENT_CODES, DoctorFinding
 from hbcore.api.requests.adoption import AdoptServices
 from hbcore.messages import format_message
-from hbcore.model.config import Severity
 
 # "planned": the plan fixes it. "unknown": it could not be checked.
 CheckState = Literal["error", "warning", "planned", "unknown", "ok"]
@@ -71,7 +70,7 @@ def build_checklist(
 
 
 def _convert_findings(findings: Sequence[DoctorFinding]) -> Iterator[CheckIssue]:
-    states: dict[Severity, CheckState] = {Severity.ERROR: "error", Severity.WARNING: "warning"}
+    states: dict[str, CheckState] = {"error": "error", "warning": "warning"}
     for finding in findings:
         subject = next(name for name, prefixes in SUBJECTS.items() if finding.code.startswith(prefixes))
         state = states.get(finding.severity, "unknown")

@@ -27,7 +27,7 @@ from hbcore.file_text import decode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import is_shared_secret
-from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
+from hbcore.paths import KEY_FILES, TUNNEL_FILES
 from hbcore.tunnel import credentials
 
 T = TypeVar("T")

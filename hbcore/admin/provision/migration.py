@@ -11,17 +11,16 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from hbcore.admin.dispatch import ProgressCallback
-from hbcore.admin.doctor import rules
 from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import Host, adapt_files, check_compatible
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import check_hosts
+from hbcore.api.doctor import rules
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.host import CollectFacts, StartDaemon
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
-from hbcore.model.config import Severity
-from hbcore.model.keys import KEY_FILES
+from hbcore.paths import KEY_FILES
 
 MANAGER_CODES = ("dr-manager-running", "dr-keepalived-master")
 
@@ -52,7 +51,7 @@ def plan_installation(hosts: Sequence[Host], texts: Mapping[str, str]) -> tuple[
             raise ControlError("import-host-configured", node=host.node)
     found = check_hosts(hosts, drafts)
     findings = [
-        replace(finding, severity=Severity.WARNING) if finding.code == "dr-keepalived-failback" else finding
+        replace(finding, severity="warning") if finding.code == "dr-keepalived-failback" else finding
         for finding in found
         if finding.args.get("name") != "keepalived" and finding.code != "setup-address-in-use"  # expected here
     ]
@@ -74,9 +73,9 @@ def plan_restart(host: Host) -> ProvisionPlan:
     facts = host.channel.query(CollectFacts())
     config_errors = {problem.code for problem in facts.problems if problem.severity == "error"}
     findings = [  # only these prevent a start
-        finding if finding.code in (*MANAGER_CODES, *config_errors) else replace(finding, severity=Severity.WARNING)
+        finding if finding.code in (*MANAGER_CODES, *config_errors) else replace(finding, severity="warning")
         for finding in rules.diagnose_node(facts)
-        if finding.severity is not Severity.NOTE
+        if finding.severity != "note"
     ]
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings) and not host.survey.daemon_running:

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 
 from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
-from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import (
     Host,
@@ -25,6 +24,7 @@ from hbcore.admin.provision.hosts import (
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
 from hbcore.api.analysis.standbys import can_test_failover
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
 from hbcore.api.requests.provision import ReadStatus
@@ -33,7 +33,7 @@ from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import parse_draft
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import ClusterConfig, Media, Severity
+from hbcore.model.config import ClusterConfig, Media
 
 # The warnings that leave the new node unable to fence, or to start a resource.
 PROTECTION_WARNINGS = ("secret-file-unusable", "fencing-missing")
@@ -85,7 +85,7 @@ def plan_new_node(
     findings = [*_list_refusals(change), *(f for f in findings if f.code != "node-not-fenced")]  # see `_verify`
     if isinstance(request, AddNode) and any(map(_lacks_agent, findings)):
         nodes = ",".join(parse_draft(member.files).resource_nodes)
-        findings.append(DoctorFinding(host.node, Severity.NOTE, "dr-limit-groups", "", {"nodes": nodes}))
+        findings.append(DoctorFinding(host.node, "note", "dr-limit-groups", "", {"nodes": nodes}))
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
@@ -113,7 +113,7 @@ def plan_new_node(
 
 
 def _lacks_agent(finding: DoctorFinding) -> bool:
-    return finding.severity is Severity.ERROR and finding.code.startswith(MISSING_AGENT_CODES)
+    return finding.severity == "error" and finding.code.startswith(MISSING_AGENT_CODES)
 
 
 def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]:
@@ -167,7 +167,7 @@ def _list_refusals(change: DraftResult) -> Iterator[DoctorFinding]:
     """Yield the errors that the new node list would cause on the running nodes."""
     for node, findings in change.findings.items():
         for finding in (f for f in findings if f.severity == "error" or f.code.startswith(MISSING_INTERFACE_CODES)):
-            yield DoctorFinding(node, Severity.ERROR, finding.code, "", text=f"{finding.location}: {finding.text}")
+            yield DoctorFinding(node, "error", finding.code, "", text=f"{finding.location}: {finding.text}")
 
 
 def _verify(

@@ -12,9 +12,9 @@ from hbcore.admin.change import adoption
 from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement
 from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
-from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
 from hbcore.api.analysis.alarms import get_alarm_kind
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices
 from hbcore.api.requests.base import ChangeRequest
@@ -27,8 +27,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import add_remedy, coded, join_sentences
-from hbcore.model.config import Severity
-from hbcore.model.keys import TUNNEL_FILES
+from hbcore.paths import TUNNEL_FILES
 from hbcore.tunnel import credentials
 
 CONTACT_TIMEOUT_S = 10.0
@@ -125,7 +124,7 @@ class ProvisionOutcome(Struct, frozen=True):
 
 
 def has_errors(findings: Sequence[DoctorFinding]) -> bool:
-    return any(finding.severity is Severity.ERROR for finding in findings)
+    return any(finding.severity == "error" for finding in findings)
 
 
 def preview(node: str, channel: AdminChannel, request: ChangeRequest) -> DraftResult:
@@ -196,7 +195,7 @@ def plan_services(hosts: Sequence[Host], files: FileContents, status: ClusterSta
 def list_service_findings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
     for node, findings in services.findings.items():
         for finding in findings:
-            yield DoctorFinding(node, Severity(finding.severity), finding.code, "", text=finding.text)
+            yield DoctorFinding(node, finding.severity, finding.code, "", text=finding.text)
 
 
 def plan_adopt_services(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:

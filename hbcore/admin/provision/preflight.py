@@ -6,6 +6,7 @@ link, and the virtual IPs are probed.
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
@@ -13,15 +14,16 @@ from itertools import permutations
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.doctor import rules
-from hbcore.admin.doctor.examine import ExaminedNode, diagnose_nodes, examine_node
-from hbcore.admin.doctor.rules import DoctorFinding
+from hbcore.admin.channel import ThreadedChannel
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
+from hbcore.api.doctor import rules
+from hbcore.api.doctor.examine import ExaminedNode, diagnose_nodes, examine_node
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.provision import InspectDraft, LinkProbeResult, ProbeAddress, ProbeHeartbeats
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
-from hbcore.model.config import ClusterConfig, Media, Severity
+from hbcore.model.config import ClusterConfig, Media
 
 # hbcored only warns about these, because an interface may appear later. A new node must have it now.
 MISSING_INTERFACE_CODES = ("device-missing", "address-no-subnet", "address-no-prefix", "address-device-down")
@@ -43,15 +45,19 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
         The findings, the most severe first. Enabled and running units are left to `plan.plan_services`.
     """
     config = parse_draft(drafts[hosts[0].node])
-    examined = run_on_each(hosts, lambda host: examine_node(host.channel, InspectDraft(files=dict(drafts[host.node]))))
+
+    def examine(host: Host) -> ExaminedNode:
+        return asyncio.run(examine_node(ThreadedChannel(host.channel), InspectDraft(files=dict(drafts[host.node]))))
+
+    examined = run_on_each(hosts, examine)
     first, *peers = (_keep_relevant_facts(node) for node in examined)
     findings = [
         _adapt_finding(finding)
-        for finding in diagnose_nodes(first, {peer.facts.node: peer for peer in peers})
+        for finding in asyncio.run(diagnose_nodes(first, {peer.facts.node: peer for peer in peers}))
         if finding.code not in IGNORED_DOCTOR_CODES
     ]
     findings += (
-        DoctorFinding(host.node, Severity.WARNING, "setup-no-systemd", "")
+        DoctorFinding(host.node, "warning", "setup-no-systemd", "")
         for host in hosts
         if not host.survey.has_systemd and not host.survey.daemon_running
     )
@@ -81,7 +87,7 @@ def _keep_relevant_facts(node: ExaminedNode) -> ExaminedNode:
 
 def _adapt_finding(finding: DoctorFinding) -> DoctorFinding:
     if finding.code.startswith(MISSING_INTERFACE_CODES):
-        finding = replace(finding, severity=Severity.ERROR)
+        finding = replace(finding, severity="error")
     if finding.code.startswith(rules.MISSING_AGENT_CODES) and not finding.fix:
         return replace(finding, fix="fix-setup-install")
     return replace(finding, fix="") if finding.fix == "fix-device" else finding  # its file does not exist yet
@@ -100,7 +106,7 @@ def check_unicast_targets(
         if links and is_direct and not any(link.target in addresses[receiver.node] for link in links):
             node = sender.node if receiver.survey.daemon_running else receiver.node  # the one being provisioned
             args = {"sender": sender.node, "receiver": receiver.node}
-            yield DoctorFinding(node, Severity.ERROR, "setup-no-ucast", "fix-setup-ucast", args)
+            yield DoctorFinding(node, "error", "setup-no-ucast", "fix-setup-ucast", args)
 
 
 class _HeartbeatPath(Struct, frozen=True):
@@ -140,12 +146,10 @@ def _probe_heartbeats(hosts: Sequence[Host], all_paths: Sequence[_HeartbeatPath]
         for path in paths:
             args = {"other": path.sender, "ip": path.source_ip, "port": port, "device": path.device}
             if not path.to_member and path.source_ip not in results[path.receiver].heard:
-                yield DoctorFinding(
-                    path.receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args
-                )
+                yield DoctorFinding(path.receiver, "error", "setup-heartbeats-blocked", "fix-setup-firewall", args)
             elif reason := results[path.sender].failed_connections.get(path.target_ip):
                 args |= {"reason": reason}
-                yield DoctorFinding(path.receiver, Severity.WARNING, "setup-tunnel-blocked", "fix-setup-firewall", args)
+                yield DoctorFinding(path.receiver, "warning", "setup-tunnel-blocked", "fix-setup-firewall", args)
 
 
 def _list_heartbeat_paths(hosts: Sequence[Host], config: ClusterConfig) -> list[_HeartbeatPath]:
@@ -183,4 +187,4 @@ def _probe_addresses(
                 holders = prober.channel.query(ProbeAddress(ip=ip, device=subnet.device))
         if holders:
             args = {"ip": ip, "holder": ", ".join(holders)}
-            yield DoctorFinding(prober.node, Severity.ERROR, "setup-address-in-use", "fix-setup-address", args)
+            yield DoctorFinding(prober.node, "error", "setup-address-in-use", "fix-setup-address", args)

@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from hbcore.admin.channel import ChannelFactory
 from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import ProgressCallback
-from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
 from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
 from hbcore.admin.provision import plan, watchdog
@@ -35,6 +34,7 @@ from hbcore.admin.provision.hosts import (
 )
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import check_hosts
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.requests.provision import HostSubnet
@@ -48,8 +48,8 @@ from hbcore.config.syntax import values
 from hbcore.file_text import decode_text, replace_invalid
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.messages.coded_text import coded, join_sentences
-from hbcore.model.config import Address, ClusterConfig, FenceDevice, GroupDef, Severity
-from hbcore.model.keys import TUNNEL_KEY
+from hbcore.model.config import Address, ClusterConfig, FenceDevice, GroupDef
+from hbcore.paths import TUNNEL_KEY
 from hbcore.redact import mask_config_line
 
 
@@ -120,12 +120,12 @@ def plan_setup(
     # Another name does not make it another cluster, which --overwrite would replace.
     if options.cluster_name not in ("", name := parse_draft(files).display_name):
         args = {"name": name, "wanted": options.cluster_name}
-        findings.append(DoctorFinding(source.node, Severity.WARNING, "setup-name-kept", "fix-setup-name-kept", args))
+        findings.append(DoctorFinding(source.node, "warning", "setup-name-kept", "fix-setup-name-kept", args))
     overlap = None
     if source in newcomers and (assumed := _find_assumed_exclusivity(options, files)):
         overlap = assumed.build_question(files)
         warning = assumed.build_warning(parse_draft(files).groups[0].display_name)
-        findings.append(DoctorFinding(source.node, Severity.WARNING, warning.code, "", text=warning.text))
+        findings.append(DoctorFinding(source.node, "warning", warning.code, "", text=warning.text))
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     added_watchdog = ""
@@ -193,7 +193,7 @@ def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Mess
 
 def _refuse_database(finding: DoctorFinding) -> DoctorFinding:
     """Refuse a new database without storage. The usual advice names an option that setup does not have."""
-    return DoctorFinding(finding.node, Severity.ERROR, "setup-database", "")
+    return DoctorFinding(finding.node, "error", "setup-database", "")
 
 
 def _find_assumed_exclusivity(options: SetupOptions, files: FileContents) -> AssumedExclusivity | None:
@@ -359,7 +359,7 @@ def _warn_of_former_peers(hosts: Sequence[Host], newcomers: Sequence[Host]) -> I
     """Yield a warning for each node of a replaced cluster that is left out, and could take its addresses again."""
     former = {node for host in newcomers for node in parse_draft(host.files).nodes}
     for node in sorted(former - {host.node for host in hosts}):
-        yield DoctorFinding(node, Severity.WARNING, "setup-former-peer", "fix-setup-former-peer")
+        yield DoctorFinding(node, "warning", "setup-former-peer", "fix-setup-former-peer")
 
 
 # -- The result --------------------------------------------------------------------------------------------------------

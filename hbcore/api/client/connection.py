@@ -247,11 +247,13 @@ class ApiClient:
         params = ExclusionParams(resource=resource, token=token)
         return (await self._call("fence-peer", params, ExclusionAnswer, CONFIG_TIMEOUT_S)).result
 
-    async def query(self, request: QueryRequest[T], config_dir: str = "", *, local_only: bool = False) -> T:
-        """Return the result of an administrative query."""
+    async def query(
+        self, request: QueryRequest[T], config_dir: str = "", *, local_only: bool = False, allow_witness: bool = False
+    ) -> T:
+        """Return the result of an administrative query. `allow_witness` is like the attribute, for this call only."""
         params = QueryParams(request=_encode_request(request), config_dir=config_dir, local_only=local_only)
         result_type: type[T] = request.get_result_type()
-        return await self._call("query", params, result_type, REQUEST_TIMEOUT_S)
+        return await self._call("query", params, result_type, REQUEST_TIMEOUT_S, allow_witness=allow_witness)
 
     async def draft_change(
         self, request: ChangeRequest, config_dir: str = "", *, local_only: bool = False
@@ -379,14 +381,14 @@ class ApiClient:
         role = "viewer" if hello.peer_credential == "authkeys" else reply.role
         self.hello = msgspec.structs.replace(reply, role=role, peer_credential=hello.peer_credential)
 
-    def require_credential(self) -> None:
+    def require_credential(self, *, allow_witness: bool = False) -> None:
         """Raise ControlError if the tunnel leads to a peer with which no configuration may be exchanged.
 
         Every configuration method checks this before it sends anything.
         """
         if self.hello.peer_credential == "authkeys":
             raise ControlError("tunnel-no-credential", node=self.hello.node)
-        if self.hello.peer_credential == "witness" and not self.allow_witness:
+        if self.hello.peer_credential == "witness" and not (allow_witness or self.allow_witness):
             raise ControlError("tunnel-not-a-server", node=self.hello.node)
 
     async def _read_hello(self, reader: asyncio.StreamReader) -> ServerHello:
@@ -465,10 +467,18 @@ class ApiClient:
         self._pending_status = StatusUpdate(status, time.monotonic())
         self._updated.set()
 
-    async def _call(self, method: str, params: ApiStruct, result_type: type[T], timeout_s: float = CALL_TIMEOUT_S) -> T:
+    async def _call(
+        self,
+        method: str,
+        params: ApiStruct,
+        result_type: type[T],
+        timeout_s: float = CALL_TIMEOUT_S,
+        *,
+        allow_witness: bool = False,
+    ) -> T:
         assert method in METHODS, "unknown API method"
         if METHODS[method].is_config:
-            self.require_credential()
+            self.require_credential(allow_witness=allow_witness)
         decode_result = decode_envelope if result_type is msgspec.Raw else decode
         if self._disconnect_error is not None:
             raise self._disconnect_error

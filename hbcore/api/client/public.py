@@ -72,6 +72,14 @@ from hbcore.api.client.peer_sessions import (
     list_ssh_routes,
     resolve_node_target,
 )
+from hbcore.api.client.report import (
+    Report,
+    build_report,
+    fetch_history,
+    format_coverage,
+    format_no_outages,
+    list_totals,
+)
 from hbcore.api.client.roll import RollChange, RollSession
 from hbcore.api.client.session import MANUAL_RETRY_CODES, ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
@@ -86,7 +94,10 @@ from hbcore.api.client.user_settings import (
     split_settings_words,
 )
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
+from hbcore.api.doctor.examine import Diagnosis, ExaminedNode, diagnose_cluster, examine_node, gather_by_node
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
+from hbcore.api.node_facts import ClockReply
 from hbcore.api.schema.events import Period
 from hbcore.check_url import is_check_url
 from hbcore.duration import parse_duration_ns
@@ -94,7 +105,7 @@ from hbcore.file_text import decode_text, encode_text, find_invalid, replace_inv
 from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
 from hbcore.pasted_text import find_in_value, is_free_text
 from hbcore.paths import get_config_dir
-from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
+from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, redact_secrets, split_parameters
 from hbcore.service_profiles import find_profile, has_role, is_database_agent
 from hbcore.suggestions import find_closest
 
@@ -114,13 +125,17 @@ __all__ = [
     "Availability",
     "BookkeepingFilter",
     "ClientSession",
+    "ClockReply",
     "ClusterPartition",
     "Connected",
     "ConnectionTarget",
     "Contradiction",
     "ControlError",
+    "Diagnosis",
     "Disconnected",
+    "DoctorFinding",
     "EventUpdate",
+    "ExaminedNode",
     "GroupOption",
     "HostKeyPrompt",
     "Incident",
@@ -137,6 +152,7 @@ __all__ = [
     "PeerStatus",
     "Period",
     "RecoveryOption",
+    "Report",
     "Risk",
     "RollChange",
     "RollProgress",
@@ -150,6 +166,7 @@ __all__ = [
     "build_apply_params",
     "build_node_view",
     "build_remote_command",
+    "build_report",
     "build_split_brain_alarms",
     "build_status_document",
     "build_sudo_argv",
@@ -167,9 +184,12 @@ __all__ = [
     "describe_risk",
     "describe_turn",
     "describe_work",
+    "diagnose_cluster",
     "encode_text",
     "evaluate_health",
+    "examine_node",
     "fetch_cluster_view",
+    "fetch_history",
     "fetch_incident_events",
     "fetch_incidents",
     "find_acknowledgment",
@@ -188,12 +208,15 @@ __all__ = [
     "format_acknowledgment",
     "format_action",
     "format_applying",
+    "format_coverage",
     "format_destination",
     "format_downtime",
     "format_expected_downtime",
     "format_instances",
+    "format_no_outages",
     "format_progress",
     "format_quorum",
+    "gather_by_node",
     "get_address",
     "get_check_state",
     "get_config_dir",
@@ -218,6 +241,7 @@ __all__ = [
     "list_risks",
     "list_ssh_hosts",
     "list_ssh_routes",
+    "list_totals",
     "mask_secrets",
     "merge_statuses",
     "parse_duration_ns",
@@ -226,6 +250,7 @@ __all__ = [
     "query_node",
     "read_settings_file",
     "recommend_survivor",
+    "redact_secrets",
     "replace_invalid",
     "replay_records",
     "resolve_node_target",

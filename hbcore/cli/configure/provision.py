@@ -16,7 +16,6 @@ from hbcore.cli.diagnose.doctor import finding_to_json, format_finding
 from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
-from hbcore.model.config import Severity
 
 
 def open_host(invocation: Invocation, host: str) -> AbstractContextManager[AdminChannel]:
@@ -49,7 +48,7 @@ def run_plan(invocation: Invocation, plan: ProvisionPlan, *, announced: tuple[st
     report |= {"summary": plan.summary, "steps": steps, "messages": [], "missing": [], "offers": []}
     try:
         if plan.has_errors:
-            errors = [finding for finding in plan.findings if finding.severity is Severity.ERROR]
+            errors = [finding for finding in plan.findings if finding.severity == "error"]
             if not invocation.json:
                 print_notice("\n".join(line for finding in errors for line in format_finding(finding)))
             raise ControlError("setup-refused")

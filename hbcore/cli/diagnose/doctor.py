@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import ExitStack
 from typing import Any
 
-from hbcore.admin.doctor import examine, rules, standbys
-from hbcore.admin.doctor.rules import DoctorFinding
+from hbcore.admin.channel import ThreadedChannel
+from hbcore.api.doctor import examine
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
 from hbcore.cli.command import Invocation, command, config_option, option
@@ -21,23 +23,25 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
     """Print the findings. Return 0 if there are none or only notes, otherwise 1."""
     with ExitStack() as stack:
         channel = stack.enter_context(invocation.open_channel())
-        first = examine.examine_node(channel)
+        first = asyncio.run(examine.examine_node(ThreadedChannel(channel)))
         if not first.facts.has_config_dir:
             raise ControlError("no-such-path", path=first.facts.config_dir)
         if peer:
             invocation.parse_host(peer)  # a malformed name is a usage error, not a finding
-        hosts = []
-        if peer is not None:
-            hosts = [peer] if peer else _list_peers(first.facts)
-        peers = examine.examine_peers(stack, hosts, invocation.open_channel)
-        findings = examine.diagnose_nodes(first, peers) + standbys.examine_standbys(channel, first.facts)
+        peers: dict[str, examine.ExaminedNode | ControlError] = {}
+        for host in [] if peer is None else [peer] if peer else _list_peers(first.facts):
+            try:  # one at a time, because a login may ask for a password
+                channel = stack.enter_context(invocation.open_channel(host))
+                peers[host] = asyncio.run(examine.examine_node(ThreadedChannel(channel)))
+            except ControlError as error:
+                peers[host] = error
+        diagnosis = asyncio.run(examine.diagnose_cluster(first, peers))
     if invocation.json:
-        print_json([finding_to_json(finding) for finding in findings])
+        print_json([finding_to_json(finding) for finding in diagnosis.findings])
     else:
-        reached = [node.facts for node in peers.values() if isinstance(node, examine.ExaminedNode)]
-        summary = [] if rules.has_problems(findings) else [_format_all_clear(first.facts, reached, findings)]
-        print_lines([*(line for finding in findings for line in format_finding(finding)), *summary])
-    return EXIT_FAILURE if rules.has_problems(findings) else EXIT_OK
+        lines = [line for finding in diagnosis.findings for line in format_finding(finding)]
+        print_lines([*lines, diagnosis.all_clear] if diagnosis.all_clear else lines)
+    return EXIT_OK if diagnosis.all_clear else EXIT_FAILURE
 
 
 def _list_peers(facts: NodeFacts) -> list[str]:
@@ -46,14 +50,6 @@ def _list_peers(facts: NodeFacts) -> list[str]:
     if not peers or facts.node not in facts.nodes:
         raise ControlError("doctor-no-peer")
     return peers
-
-
-def _format_all_clear(local: NodeFacts, peers: list[NodeFacts], notes: list[DoctorFinding]) -> str:
-    """Return the summary of a run without problems. It names no subjects, because some may not have been checked."""
-    nodes = ", ".join(facts.node for facts in (local, *peers))
-    if local.is_pacemaker:
-        return format_message("doctor-good-pacemaker", nodes=nodes)
-    return format_message("doctor-good-with-notes" if notes else "doctor-good", nodes=nodes)
 
 
 def format_finding(finding: DoctorFinding) -> list[str]:
@@ -72,7 +68,7 @@ def format_finding(finding: DoctorFinding) -> list[str]:
 def finding_to_json(finding: DoctorFinding) -> dict[str, Any]:
     return {
         "node": finding.node,
-        "severity": str(finding.severity),
+        "severity": finding.severity,
         "code": finding.code.removeprefix("dr-"),
         "text": finding.format_text(),
         "fix": finding.format_fix(),

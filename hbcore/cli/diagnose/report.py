@@ -17,31 +17,30 @@ from msgspec.structs import asdict
 
 from hbcore.api.analysis.outages import (
     FAILURE_KINDS,
-    SPLIT_BRAIN_CODES,
     Outage,
-    find_outages,
     format_downtime,
-    format_total_downtime,
-    hides_starts,
-    prepare_events,
 )
-from hbcore.api.analysis.periods import find_gaps
-from hbcore.api.client.history import ClusterHistory, HistoryCoverage, collect_outage_history
+from hbcore.api.client.history import ClusterHistory, HistoryCoverage
 from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.client.report import (
+    Report,
+    build_report,
+    fetch_history,
+    format_coverage,
+    format_no_outages,
+    list_totals,
+)
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema.events import ClusterEvent, Period
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, command, option
-from hbcore.cli.history_notices import format_flaws, format_gaps
 from hbcore.cli.operate.status import fetch_status, parse_time_option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.short_names import shorten_node_names
-from hbcore.messages.time_format import format_datetime, format_duration, format_time
-from hbcore.model.config import STORAGE_FENCE_AGENTS
+from hbcore.messages.time_format import format_datetime, format_time
 from hbcore.redact import redact_secrets
 from hbcore.trusted_paths import open_private
 
@@ -50,34 +49,6 @@ MAX_OUTAGES = 100  # in the text report; --json has no limit
 MAX_STEPS = 6  # of each outage in the text report
 SHOWN_STEP_KINDS = ("lost", "booted", "fence-failed", "fenced", "restarting", *FAILURE_KINDS)
 PACEMAKER_DOWN_CODES = ("pcmk-stopped", "pcmk-tool-timeout", "pcmk-unreadable")  # its files can still be collected
-
-
-class Report(msgspec.Struct, frozen=True):
-    """What `hbctl report --json` prints. Times are Unix seconds.
-
-    Attributes:
-        outages: Those that reach into the period, planned or not, oldest first.
-        split_brains: The events which show that a group ran on two nodes.
-        missing: Why a node's history is missing, by node.
-        clock_offsets_s: How far each node's clock is ahead. Its times have been adjusted.
-        covered: The parts of the period that at least one node has recorded, oldest first.
-        gaps: The other parts, up to the present. Their outages are unknown.
-        damaged_records: How many records were skipped, by node.
-        unread_files: The files that have a newer format or cannot be read, by node.
-        incomplete_groups: The `GroupStatus.name` of each group that started too often for each outage to be logged.
-    """
-
-    since: float
-    until: float
-    outages: list[Outage]
-    split_brains: list[ClusterEvent]
-    missing: Mapping[str, str]
-    clock_offsets_s: Mapping[str, float]
-    covered: list[Period]
-    gaps: list[Period]
-    damaged_records: Mapping[str, int]
-    unread_files: Mapping[str, list[str]]
-    incomplete_groups: list[str]
 
 
 @command
@@ -95,7 +66,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
         current = await fetch_status(invocation, client)
-        return current, await collect_outage_history(client, current, since)  # an outage may end after `until`
+        return current, await fetch_history(client, current, since)
 
     try:
         status, history = invocation.query_api(collect)
@@ -104,8 +75,6 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
             raise
         _write_report(invocation, output, [error.text], _collect_attachments(invocation, since, until))
         raise
-    if not history.coverage.nodes:
-        raise ControlError("report-nothing", next(iter(history.coverage.errors.values()), ""))
     has_attachments = status.is_pacemaker and (invocation.json or bool(output))
     attachments = _collect_attachments(invocation, since, until) if has_attachments else {}
     document = build_report(history, status, since, until)
@@ -122,35 +91,6 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
         hint = ["", format_message("pcmk-report-attachments")] if status.is_pacemaker else []
         print_lines(render.wrap_lines([*lines, *hint], PAGE_WIDTH))
     return EXIT_OK
-
-
-def build_report(history: ClusterHistory, status: ClusterStatus, since: float, until: float) -> Report:
-    """Return the outages and split brains between the Unix times `since` and `until`."""
-    outages = [outage for outage in find_outages(history.events, status) if outage.overlaps(since, until)]
-    outages.sort(key=lambda outage: outage.since)
-    events = [event for event in prepare_events(history.events, status) if since <= event.at <= until]
-    split_brains = [event for event in events if event.code in SPLIT_BRAIN_CODES]
-    if any(device.agent in STORAGE_FENCE_AGENTS for device in status.fence_devices):
-        # A node that was locked out also yields an exclusive group when it resumes, but raises no alarm.
-        harmless = {group.name for group in status.groups if group.exclusive}
-        harmless -= {event.subject for event in split_brains if event.code == "alarm-split-brain"}
-        split_brains = [event for event in split_brains if event.code != "yielded" or event.subject not in harmless]
-    coverage = history.coverage
-    past = Period(since, min(until, status.at))
-    gaps = coverage.find_gaps(past)
-    return Report(
-        since=since,
-        until=until,
-        outages=outages,
-        split_brains=split_brains,
-        missing=coverage.errors,
-        clock_offsets_s=coverage.clock_offsets_s,
-        covered=find_gaps(past, gaps),
-        gaps=gaps,
-        damaged_records=coverage.damaged_records,
-        unread_files=coverage.unread_files,
-        incomplete_groups=sorted({event.subject for event in events if hides_starts(event)}),
-    )
 
 
 def _collect_attachments(invocation: Invocation, since: float, until: float) -> dict[str, str]:
@@ -201,18 +141,7 @@ def format_report(document: Report, coverage: HistoryCoverage, status: ClusterSt
         until=format_datetime(document.until),
         node=status.node,
     )
-    if not document.gaps and document.covered:
-        yield format_message("report-covers-all")
-    elif document.covered:
-        covered_s = sum(period.until - period.since for period in document.covered)
-        yield format_message("report-covers-part", duration=format_duration(covered_s))
-    yield from format_gaps(document.gaps)
-    yield from format_flaws(coverage)
-    for group in document.incomplete_groups:
-        yield format_message("report-incomplete-group", group=status.display_names.get(group, group))
-    for node, offset_s in document.clock_offsets_s.items():
-        code = "report-clock-ahead" if offset_s > 0 else "report-clock-behind"
-        yield format_message(code, node=node, duration=format_duration(abs(offset_s)))
+    yield from format_coverage(document, coverage, status)
     split_brains = [f"{format_datetime(event.at)}  {event.text}" for event in document.split_brains]
     yield from _format_section("report-split-brains", split_brains)
     yield from _format_section("report-outages", list(_format_outages(document)))
@@ -230,10 +159,8 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
 
 def _format_outages(document: Report) -> Iterator[str]:
     outages = document.outages
-    if not outages and not document.covered:
-        yield format_message("report-outages-unknown")
-    elif not outages:
-        yield format_message("report-no-outages-covered" if document.gaps else "report-no-outages")
+    if not outages:
+        yield format_no_outages(document)
     if len(outages) > MAX_OUTAGES:
         yield format_message("report-older", count=len(outages) - MAX_OUTAGES)
     for outage in outages[-MAX_OUTAGES:]:
@@ -252,16 +179,6 @@ def _format_outages(document: Report) -> Iterator[str]:
 
 
 def _format_totals(outages: Sequence[Outage], status: ClusterStatus) -> Iterator[str]:
-    """Yield each group's confirmed downtime, and its planned part. Pacemaker does not record why it stops a group."""
-    by_group: dict[str, list[Outage]] = {}
-    for outage in outages:
-        if outage.is_confirmed:
-            by_group.setdefault(outage.title, []).append(outage)
-    for items in by_group.values():
-        planned = [outage for outage in items if outage.is_planned and not status.is_pacemaker]
-        yield format_message(
-            "report-total-planned" if planned else "report-total",
-            group=items[-1].title,
-            duration=format_total_downtime(items, status.at),
-            planned=format_total_downtime(planned, status.at),
-        )
+    for total in list_totals(outages, status):
+        code = "report-total-planned" if total.planned else "report-total"
+        yield format_message(code, group=total.group, duration=total.downtime, planned=total.planned)

@@ -188,7 +188,7 @@ async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[Sequen
         return recent, list(unreachable.values())
     # The stored history also has the events from before the daemons last started.
     from hbcore.api.client.history import collect_events
-    from hbcore.cli.history_notices import format_flaws, format_gaps
+    from hbcore.api.client.history_notices import format_flaws, format_gaps
 
     history = await collect_events(client, current, params)
     unique = {(event.node, event.id, event.text): event for event in (*history.events, *recent) if event.at >= since}

@@ -19,8 +19,7 @@ from msgspec import Struct
 from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import SOURCE_ROOT
 from hbcore.lab.machines.sandbox import SANDBOX_DIR
-from hbcore.model.keys import KEY_FILES
-from hbcore.paths import LAB_MARKER
+from hbcore.paths import KEY_FILES, LAB_MARKER
 
 HOST_ETC = "/.host/etc"
 STORAGE_DIR = "/.storage"  # a directory that all nodes share

@@ -3,15 +3,15 @@
 MESSAGES: dict[str, str] = {
     "help-doctor": "Find what is wrong with a node's setup, and how to fix it. This examines the configuration, host "
     "name, interfaces and services, connects to the peers' ports, and works without hbcored. With --peer, it also "
-    "examines the other nodes over SSH and compares their files, keys, clocks and the owners of shared files. What it "
-    "cannot determine is listed as not checked. It changes nothing, and exits with 1 if it finds an error or a "
-    "warning.",
+    "examines the other nodes over SSH and compares their files, keys, clocks, the configuration of known services "
+    "and the owners of shared files. What it cannot determine is listed as not checked. It changes nothing, and exits "
+    "with 1 if it finds an error or a warning.",
     "example-doctor": "hbctl doctor\nhbctl doctor --peer\nhbctl doctor --host admin@node1 --sudo --peer",
     "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
     "doctor-good": "{nodes}: no problems found.",
     "doctor-good-with-notes": "{nodes}: no problems found in what was checked; see the notes above.",
-    "doctor-good-pacemaker": "{nodes}: no problems found, but only host names and other cluster managers are examined. "
-    "To check Pacemaker itself, run `hbctl health` and `crm_verify --live-check`.",
+    "doctor-good-pacemaker": "{nodes}: no problems found, but Pacemaker itself is not examined. "
+    "To check it, run `hbctl health` and `crm_verify --live-check`.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
     "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
@@ -74,7 +74,21 @@ MESSAGES: dict[str, str] = {
     "dr-link-down": "hbcored is running on both nodes, but link {link} to {other} is {state}",
     "dr-unchecked-peer": "cannot check the peer ({reason}), so its host name, clock, users, services, scripts and "
     "ports were not compared",
+    "dr-service-file-differs": "{path} differs from the copy on {other} ({service}, group {group})",
+    "dr-service-file-missing": "{path} is missing, but exists on {other} ({service}, group {group})",
+    "dr-service-file-extra": "{path} exists, but is missing on {other} ({service}, group {group})",
+    "dr-service-file-elsewhere": "{path} leads to another place than on {other}, and one of them is on a group's disk "
+    "({service}, group {group})",
+    "dr-service-files-missing": "{service} (group {group}) has no configuration files here, but {other} has some, such "
+    "as {path}",
+    "service-files-timeout": "The files could not be read within {seconds} s.",
     # What was not checked
+    "dr-unchecked-service-files": "not checked: the configuration files of known services ({reason})",
+    "dr-unchecked-service-files-old": "not checked: the configuration files of known services, because this node runs "
+    "an earlier release of hbtui",
+    "dr-unchecked-service-untrusted-link": "not checked: {path} ({service}), because it leads through a symbolic link "
+    "that another user controls, or through a loop",
+    "dr-unchecked-service-unreadable": "not checked: {path} ({service}), because it is too large or cannot be read",
     "dr-unchecked-node": "not checked: {other} was not examined, nor were its files, clock and user IDs compared",
     "dr-unchecked-config": "not checked: services, ports and file owners, because the configuration has errors",
     "dr-unchecked-daemon": "not checked: alarms, the peers' ports, and which services may run here, because hbcored "
@@ -135,6 +149,10 @@ MESSAGES: dict[str, str] = {
     "fix-alarms": "see `hbctl status`",
     "fix-config-differs": "on the node with the correct configuration: hbctl config copy; then on both: hbctl system "
     "reload",
+    "fix-service-file": "unless this is intended, make the file the same on all nodes and reload {service} where it "
+    "runs. Otherwise {group} may behave differently after a failover",
+    "fix-service-link": "make it the same symbolic link on all nodes",
+    "fix-service-files-missing": "install {service} on this node, and copy its configuration from {other}",
     "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
     "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
     "fix-unchecked-daemon": "run as root or as a member of the haclient group",

@@ -14,7 +14,7 @@ from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.outages import find_outages, format_downtime
 from hbcore.api.analysis.timeline import MAX_GAP_S, Timeline, build_timelines
 from hbcore.api.client.public import OutageCollector, Period, connect
-from hbcore.cli.diagnose.report import Report
+from hbcore.api.client.report import Report
 from hbcore.engine.policy.majority import HOLD_OFF_DEADTIMES
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.common_faults import HA_CF, NODES, read_view

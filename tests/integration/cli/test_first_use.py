@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.doctor import rules
+from hbcore.api.doctor import rules
 from hbcore.api.node_facts import ConfigProblemFact, NodeFacts
 from hbcore.messages import format_message
 from tests.support.config.invalid_configs import BASE, write_config

@@ -16,10 +16,11 @@ from hbcore.api.client.history import (
     collect_events,
     collect_outage_history,
 )
+from hbcore.api.client.report import Report, build_report
 from hbcore.api.schema.events import ArchiveParams, ClusterEvent, EventsParams, Period
 from hbcore.api.schema.status import NodeStatus
 from hbcore.api.server.connection import ClientConnection
-from hbcore.cli.diagnose.report import Report, build_report, format_report
+from hbcore.cli.diagnose.report import format_report
 from hbcore.history import archive, quota, records, segments, store
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded

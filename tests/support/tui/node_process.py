@@ -1,6 +1,6 @@
 """Serve a fake cluster from a separate process.
 
-python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|shop1|shop2|shop3|big]
+python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|shop1|shop2|shop3|big|fifty]
 """
 
 from __future__ import annotations
@@ -12,9 +12,17 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
+from hbcore.api.node_facts import NodeFacts, ServiceFact
+from hbcore.api.requests.base import QueryRequest
+from hbcore.api.requests.host import CollectFacts
+from hbcore.api.requests.registry import decode_request
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.changes import QueryParams
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.status import ClusterStatus
 from tests.support.tui.memory_cluster import FakeCluster, degraded_status, healthy_status, large_status, serving
 from tests.support.tui.shop import shop_status
@@ -44,8 +52,29 @@ class ChurningCluster(JitteringCluster):
         return super().get_status()
 
 
+class DiagnosedCluster(JitteringCluster):
+    """An idle cluster in which each group has had ten outages today, and has a unit that is enabled at boot."""
+
+    def __init__(self, status: ClusterStatus) -> None:
+        super().__init__(status)
+        self.records.append(HistoryRecord(at=status.at - 86400, snapshot=status))
+        for number, group in enumerate(status.groups * 10):
+            for offset_s, code in enumerate(("resource-failed", "group-started")):
+                at = status.at - 80_000 + 150 * number + offset_s
+                event = ClusterEvent(id=len(self.records), at=at, node=status.node, code=code, text=code)
+                self.records.append(HistoryRecord(at=at, event=replace(event, subject=group.name)))
+
+    async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
+        assert isinstance(params, QueryParams)
+        status = self.current_status
+        assert decode_request(bytes(params.request), QueryRequest) == CollectFacts()
+        units = [ServiceFact(group.name, "", f"{group.name}.service", True, False) for group in status.groups]
+        return NodeFacts(node=status.node, uname=status.node, config_dir="/etc/ha.d", services=units)
+
+
 SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
     "big": lambda: large_status(32, 400, 5),
+    "fifty": lambda: large_status(3, 50, 3),
     **{f"shop{number}": partial(shop_status, node=f"node{number}") for number in (1, 2, 3)},
     "healthy": healthy_status,
     "troubled": degraded_status,
@@ -54,7 +83,8 @@ SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
 
 
 async def main(path: Path, scenario: str) -> None:
-    cluster_type = ChurningCluster if scenario == "big" else JitteringCluster if "shop" in scenario else FakeCluster
+    special_types: dict[str, type[FakeCluster]] = {"big": ChurningCluster, "fifty": DiagnosedCluster}
+    cluster_type = special_types.get(scenario, JitteringCluster if "shop" in scenario else FakeCluster)
     async with serving(cluster_type(SCENARIOS[scenario]()), path):
         print("ready", flush=True)
         await asyncio.Event().wait()

@@ -6,6 +6,9 @@ hbtui runs on its own terminal, and fake nodes send it their status once a secon
 with connections to all three nodes of a cluster with eight groups. Key latency, the time from sending a key to
 receiving the repainted cursor row, is measured with one connection to a cluster of 32 nodes and 2,000 resources. Keys
 are sent at random times, so that some coincide with a status update.
+
+The doctor and report pages are opened in a cluster with 50 groups, for which they list 50 errors and 500 outages. The
+time is that until the page's title is painted. Their idle cost is compared with that of the overview.
 """
 
 from __future__ import annotations
@@ -36,7 +39,12 @@ TARGETS = {  # label and limit
     "key_cpu_ms": ("32 nodes: CPU time per key, p95, ms", 50.0),
     "large_cpu": ("32 nodes: idle CPU, % of a core", 5.0),
     "memory": ("32 nodes: memory (RSS), MB", 90.0),
+    "doctor_ms": ("50 groups: open doctor, slowest, ms", 200.0),
+    "report_ms": ("50 groups: open report, slowest, ms", 200.0),
+    "doctor_cpu": ("50 groups: idle CPU, doctor / overview", 1.1),
+    "report_cpu": ("50 groups: idle CPU, report / overview", 1.1),
 }
+PAGES = {"doctor": ("E", b"Doctor", b"50 errors"), "report": ("%", b"Report", b"500 outages")}  # key, title, result
 
 
 def read_cpu_ms(pid: int) -> float:
@@ -106,6 +114,30 @@ def measure_large_cluster(seconds: float, count: int) -> dict[str, float]:
         }
 
 
+def measure_diagnosis_pages(seconds: float) -> dict[str, float]:
+    metrics = {}
+    with fake_node("fifty") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
+        terminal.until(b"group-001", 30.0)
+        measure_idle(terminal, 3.0)  # warm up
+        overview_cpu, _bytes_s = measure_idle(terminal, seconds)
+        for name, (key, title, result) in PAGES.items():
+            latencies = []
+            for attempt in range(STARTS):
+                terminal.answer_cursor_queries()  # after a page has closed, keys are discarded until then
+                measure_idle(terminal, 0.5)
+                offset = len(terminal.out)
+                terminal.type(key)
+                latencies.append(1000 * terminal.until(title, 10.0, offset))
+                terminal.until(result, 30.0, offset)
+                measure_idle(terminal, 1.0)
+                if attempt == STARTS - 1:
+                    metrics[f"{name}_cpu"] = measure_idle(terminal, seconds)[0] / overview_cpu
+                terminal.type("1")
+                measure_idle(terminal, 1.0)
+            metrics[f"{name}_ms"] = max(latencies)
+    return metrics
+
+
 def main() -> int:
     """Print the measurements. Return 1 if a target was missed."""
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.tui", description=__doc__)
@@ -114,6 +146,7 @@ def main() -> int:
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     metrics = measure_small_cluster(options.seconds) | measure_large_cluster(options.seconds, options.keys)
+    metrics |= measure_diagnosis_pages(options.seconds)
     if options.json:
         print(json.dumps({"load": os.getloadavg()[0], **metrics}))
     else:

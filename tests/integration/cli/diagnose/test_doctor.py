@@ -17,8 +17,8 @@ import pytest
 
 from hbcore.admin.check import readiness
 from hbcore.admin.doctor import collect
-from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.agents.lookup import AgentPaths
+from hbcore.api.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.node_facts import (
     ClusterManagerFact,
     ConfigFileDigest,
@@ -36,7 +36,7 @@ from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.config.load import load_config
 from hbcore.host import procfs
 from hbcore.messages import CATALOG, format_message
-from hbcore.model.config import SECOND, Severity
+from hbcore.model.config import SECOND
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -295,7 +295,7 @@ def test_daemon_alarms_become_one_finding() -> None:
 @pytest.mark.parametrize("alarms", [[], ["alarm-link"]])
 def test_each_critical_incident_is_an_error(alarms: list[str]) -> None:
     facts = with_changes(HEALTHY, alarms=alarms, critical_incidents=["web is down", "db is blocked"])
-    assert [(item.code, item.severity) for item in diagnose_node(facts)] == [("dr-critical", Severity.ERROR)] * 2
+    assert [(item.code, item.severity) for item in diagnose_node(facts)] == [("dr-critical", "error")] * 2
 
 
 def test_stopped_daemon_is_only_a_note_before_the_first_start() -> None:
@@ -350,7 +350,7 @@ def test_clock_offset_is_reported_only_beyond_the_measurement_error(offset_ns: i
 def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
     (finding,) = diagnose_pair(HEALTHY, with_changes(PEER, node="node1"), 0, 0)
     text = finding.format_text()
-    assert finding.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
+    assert finding.severity == "error" and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
     assert codes(diagnose_pair(HEALTHY, with_changes(HEALTHY), 0, 0)) == ["peer-is-self"]
     assert codes(diagnose_pair(HEALTHY, with_changes(PEER, node="node7"), 0, 0)) == ["unlisted-host"]
 
@@ -385,16 +385,17 @@ def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
             )
         )
     ]
-    assert [finding.severity for finding in sort_findings([*findings, *findings])] == list(Severity)
+    assert [finding.severity for finding in sort_findings([*findings, *findings])] == ["error", "warning", "note"]
     assert not has_problems(diagnose_node(with_changes(HEALTHY, unchecked=[UncheckedFact("sets")])))
 
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
-    paths = [*ROOT.glob("hbcore/admin/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
+    paths = [*ROOT.glob("hbcore/*/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
     paths += [ROOT / "hbcore/cli/diagnose/doctor.py"]
     source = "".join(path.read_text() for path in paths)
-    # The codes about accounts are composed; test_doctor_owners.py produces each of them.
-    known = [code for code in CATALOG if code.startswith(("dr-", "fix-")) and "-account-" not in code]
+    # These codes are composed; test_doctor_owners.py and test_doctor_service_files.py produce each of them.
+    codes = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
+    known = [code for code in codes if "-account-" not in code and not code.startswith("dr-service-file-")]
     assert len(known) > 40
     for code in known:
         assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unchecked-" in code, code

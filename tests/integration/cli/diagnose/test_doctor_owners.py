@@ -14,14 +14,15 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.channel import ThreadedChannel
 from hbcore.admin.dispatch import AdminContext
-from hbcore.admin.doctor import owners
-from hbcore.admin.doctor.examine import ExaminedNode, _compare_owners
+from hbcore.admin.doctor.owners import look_up_accounts
 from hbcore.admin.handlers import provision
+from hbcore.api.doctor import owners
+from hbcore.api.doctor.examine import ExaminedNode, _compare_owners
 from hbcore.api.node_facts import Account, AccountKind, MountFact, NodeFacts
 from hbcore.api.requests.provision import InspectDraft
 from hbcore.messages import CATALOG
-from hbcore.model.config import Severity
 from tests.support.paths import ROOT
 from tests.support.tui.memory_cluster import NODE2, healthy_status
 
@@ -69,7 +70,7 @@ def test_scan_of_a_mount_that_never_answers_ends_and_is_partial(tmp_path: Path) 
 
 @pytest.mark.parametrize("kind", owners.KINDS)
 def test_accounts_are_looked_up_by_name_or_id(kind: AccountKind) -> None:
-    assert owners.look_up_accounts(kind, ["0", "-no-such-name", "4000000", "root"]) == [Account(kind, "root", 0)] * 2
+    assert look_up_accounts(kind, ["0", "-no-such-name", "4000000", "root"]) == [Account(kind, "root", 0)] * 2
 
 
 def build_servers(mount: MountFact) -> list[NodeFacts]:
@@ -83,10 +84,10 @@ def build_servers(mount: MountFact) -> list[NodeFacts]:
     ("on_owner", "on_standby", "expected"),
     [
         ({"postgres": 950}, {"postgres": 950}, []),
-        ({"postgres": 950}, {"postgres": 120}, [("node2", Severity.ERROR, "differs", "differs")]),
-        ({"postgres": 950}, {"sshd": 950, "postgres": 120}, [("node2", Severity.ERROR, "differs", "taken")]),
-        ({"postgres": 950}, {}, [("node2", Severity.WARNING, "missing", "missing")]),
-        ({"postgres": 120}, {"postgres": 950}, [("node1", Severity.ERROR, "differs", "differs")]),
+        ({"postgres": 950}, {"postgres": 120}, [("node2", "error", "differs", "differs")]),
+        ({"postgres": 950}, {"sshd": 950, "postgres": 120}, [("node2", "error", "differs", "taken")]),
+        ({"postgres": 950}, {}, [("node2", "warning", "missing", "missing")]),
+        ({"postgres": 120}, {"postgres": 950}, [("node1", "error", "differs", "differs")]),
     ],
 )
 def test_owner_must_have_the_same_id_on_every_server_whichever_comes_first(
@@ -118,12 +119,15 @@ def test_what_was_not_compared_is_listed() -> None:
     assert [(f.node, f.code) for f in findings] == [("node2", "dr-unchecked-accounts")]
 
 
-def test_missing_group_is_created_before_its_user_and_not_by_useradd() -> None:
+async def test_missing_group_is_created_before_its_user_and_not_by_useradd() -> None:
     owner: Any = SimpleNamespace(query=lambda request: [Account(request.kind, "postgres", 950)])
     standby: Any = SimpleNamespace(query=lambda request: [])
     servers = build_servers(MountFact("db", "/srv", "complete", [950], [950]))
-    nodes = [ExaminedNode(channel, facts, 0, 0) for channel, facts in zip((owner, standby), servers, strict=True)]
-    assert [finding.format_fix() for finding in _compare_owners(nodes)] == [
+    nodes = [
+        ExaminedNode(ThreadedChannel(channel), facts, 0, 0)
+        for channel, facts in zip((owner, standby), servers, strict=True)
+    ]
+    assert [finding.format_fix() for finding in await _compare_owners(nodes)] == [
         "on node2: groupadd -g 950 postgres",
         "on node2: useradd -r -u 950 -g postgres postgres",
     ]

@@ -14,10 +14,20 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.node_facts import NodeFacts, ServiceFact
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.host import CollectFacts
 from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
+from hbcore.api.requests.provision import ReadStatus
 from hbcore.api.requests.registry import decode_request
+from hbcore.api.requests.service_files import (
+    DigestServiceFiles,
+    KnownService,
+    KnownServices,
+    ListKnownServices,
+    ServiceFile,
+)
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, PlannedEffect, SettleResult
 from hbcore.api.schema.agents import AgentDetails, AgentParameter, OperationOutput, OutputParams
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
@@ -345,6 +355,9 @@ ANSWERS: dict[type[QueryRequest[Any]], object] = {
         fence.FenceAgentInfo(name=IPMI.name, summary=IPMI.summary),
     ],
     fence.DescribeFenceAgent: IPMI,
+    ListKnownServices: KnownServices(
+        servers=list(NODES), services=[KnownService(name="apache2", group="web", nodes=list(NODES))]
+    ),
 }
 
 
@@ -420,7 +433,30 @@ class ShopNode(FakeCluster):
                     NodeInventory(node=name, services=services, disks=[disk], agents=agents_found)
                     for name in self.reachable
                 ]
+            case CollectFacts():
+                return self._collect_facts()
+            case ReadStatus():
+                return self.current_status
+            case DigestServiceFiles():
+                is_edited = self.state != "healthy" and self.current_status.node == "node2"
+                path = "/etc/apache2/sites-enabled/shop.conf"
+                return [ServiceFile(service="apache2", path=path, state="read", digest="b" if is_edited else "a")]
         return ANSWERS[type(request)]
+
+    def _collect_facts(self) -> NodeFacts:
+        status = self.current_status
+        is_misconfigured = self.state != "healthy" and status.node == "node2"
+        return NodeFacts(
+            node=status.node,
+            uname=status.node,
+            config_dir="/etc/ha.d",
+            nodes=list(NODES),
+            resolved_addresses=["192.168.100.1"],
+            daemon_running=True,
+            local_groups=[group.display_name for group in status.groups if group.node == status.node],
+            alarms=[alarm.code for alarm in status.alarms],
+            services=[ServiceFact("db", "postgresql", "postgresql.service", True, False)] if is_misconfigured else [],
+        )
 
     def _preview_change(self, request: ChangeRequest) -> DraftResult:
         draft = DraftResult(

@@ -44,6 +44,7 @@ DIRECTORY = ROOT / "tests/data/snapshots"
 HEADING = "=== "  # followed by the name of the snapshot and the class of its screen
 KEY_DELAY_S, SETTLE_S = 0.06, 0.4  # virtual seconds; the latter exceeds the TUI's delays for coalescing updates
 TIMEOUT_S = 600.0  # virtual seconds
+CLIENT_PACKAGES = ("hbtui.", "screens.", "hbcore.api.client.", "hbcore.api.doctor.")
 
 
 class FrozenClock:
@@ -57,6 +58,12 @@ class FrozenClock:
 
     def time(self) -> float:
         return NOW
+
+    def monotonic_ns(self) -> int:
+        return int(self.now * 1e9)
+
+    def time_ns(self) -> int:
+        return int(NOW * 1e9)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(time, name)
@@ -156,7 +163,7 @@ def _fix_environment(loop: asyncio.AbstractEventLoop, clock: FrozenClock, langua
         stack.enter_context(mock.patch("screens.setup.provision.ProvisionSession", FakeProvisionSession))
         stack.enter_context(mock.patch("hbcore.api.server.connection.time", clock))  # it answers "ping" with the time
         for name, module in list(sys.modules.items()):
-            if name.startswith(("hbtui.", "screens.", "hbcore.api.client.")) and vars(module).get("time") is time:
+            if name.startswith(CLIENT_PACKAGES) and vars(module).get("time") is time:
                 stack.enter_context(mock.patch.object(module, "time", clock))
             elif name.startswith("textual."):
                 for key in [key for key, value in vars(module).items() if value is time.monotonic]:

@@ -72,13 +72,19 @@ async def visit_pages(tui: Recorder) -> None:
         ("output", f"group:{WEB}", "l"),
         ("overrides", "node:node1", "r"),
         ("clusters", "node:node1", "0"),
+        ("doctor", "node:node1", "E"),
+        ("report", "node:node1", "%"),
         ("history", "node:node1", "["),
     ):
         await tui.select(row)
         await tui.press(key)
         await tui.capture(name)
         await tui.press("escape")
-    await tui.press("/", "d", "b")
+    await tui.press("%")
+    await tui.settle()
+    await tui.press("down")
+    await tui.capture("report on an outage")
+    await tui.press("escape", "/", "d", "b")
     await tui.capture("filter")
     await tui.press("escape", ",")
     await tui.capture("settings")

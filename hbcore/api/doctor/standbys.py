@@ -4,37 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hbcore.admin.channel import AdminChannel
-from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.api.analysis.standbys import can_test_failover, list_standbys
-from hbcore.api.errors import ControlError
-from hbcore.api.node_facts import NodeFacts
-from hbcore.api.requests.provision import ReadStatus
+from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.time_format import format_date
-from hbcore.model.config import Severity
 
 
-def examine_standbys(channel: AdminChannel, facts: NodeFacts) -> list[DoctorFinding]:
-    """Return the notes for all standbys, as the node with these facts knows them. There are none without hbcored."""
-    if facts.is_pacemaker or not facts.daemon_running:
-        return []
-    try:
-        status = channel.query(ReadStatus(merged=True))
-    except ControlError:
-        return [DoctorFinding(facts.node, Severity.NOTE, "dr-standby-unknown", "")]
+def diagnose_standbys(status: ClusterStatus) -> list[DoctorFinding]:
+    """Return the notes for all standbys in a merged status."""
     return [finding for node in status.nodes for finding in _diagnose_standby(status, node.name)]
 
 
 def _diagnose_standby(status: ClusterStatus, node: str) -> Iterator[DoctorFinding]:
     standbys = [(group, record.at) for group, record in list_standbys(status) if record.node == node]
     if ran := [f"{group.display_name} ({format_date(at)})" for group, at in standbys if at is not None]:
-        yield DoctorFinding(node, Severity.NOTE, "dr-standby-ran", "", {"groups": ", ".join(ran)})
+        yield DoctorFinding(node, "note", "dr-standby-ran", "", {"groups": ", ".join(ran)})
     if untested := [group for group, at in standbys if at is None]:
         testable = next((group.display_name for group in untested if can_test_failover(group)), "")
         args = {"groups": ", ".join(group.display_name for group in untested), "group": testable}
-        yield DoctorFinding(node, Severity.NOTE, "dr-standby-untested", "fix-standby-test" if testable else "", args)
+        yield DoctorFinding(node, "note", "dr-standby-untested", "fix-standby-test" if testable else "", args)
     is_candidate = any(node in group.prefer for group in status.groups)
     has_answered = any(record.node == node for group in status.groups for record in group.last_served)
     if is_candidate and not has_answered:
-        yield DoctorFinding(node, Severity.NOTE, "dr-standby-unknown", "")
+        yield DoctorFinding(node, "note", "dr-standby-unknown", "")

@@ -7,15 +7,20 @@ config check` are passed through with their original severity.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Literal, get_args
 
 from msgspec import Struct, field
 
 from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.node_facts import ConfigProblemFact, NodeFacts, ServiceFact
+from hbcore.duration import UNITS_NS
 from hbcore.messages import format_message
-from hbcore.model.config import SECOND, Severity
-from hbcore.model.keys import TUNNEL_FILES, TUNNEL_KEY
+from hbcore.messages.coded_text import localize, with_ref
+from hbcore.paths import TUNNEL_FILES, TUNNEL_KEY
 
+FindingSeverity = Literal["error", "warning", "note"]  # the most severe first
+
+SECOND = UNITS_NS["s"]
 MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock
 PROBLEM_FIXES = {
     "hostname-not-listed": "name",
@@ -48,7 +53,7 @@ class DoctorFinding(Struct, frozen=True):
     """
 
     node: str
-    severity: Severity
+    severity: FindingSeverity
     code: str
     fix: str
     args: Mapping[str, object] = field(default_factory=dict)
@@ -137,7 +142,7 @@ def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty
 
 def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
     """Return the findings without duplicates, the most severe first."""
-    severities = list(Severity)
+    severities = get_args(FindingSeverity)
     unique: dict[tuple[object, ...], DoctorFinding] = {}
     for finding in findings:
         unique.setdefault((finding.node, finding.code, finding.text, tuple(finding.args.items())), finding)
@@ -146,7 +151,7 @@ def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
 
 
 def has_problems(findings: Iterable[DoctorFinding]) -> bool:
-    return any(finding.severity is not Severity.NOTE for finding in findings)
+    return any(finding.severity != "note" for finding in findings)
 
 
 def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
@@ -163,23 +168,23 @@ def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
         }
         yield DoctorFinding(
             facts.node,
-            Severity(problem.severity),
+            problem.severity,
             problem.code,
             fix and f"fix-{fix}",
             args,
-            f"{problem.location}: {problem.text}",
+            f"{problem.location}: {localize(with_ref(problem.text, problem.text_ref))}",
         )
 
 
 def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
     """Yield findings if hbcored is not running, is not enabled or has alarms, which `hbctl status` explains."""
     if not facts.daemon_running:
-        severity = Severity.ERROR if peer is not None and peer.daemon_running else Severity.NOTE
+        severity: FindingSeverity = "error" if peer is not None and peer.daemon_running else "note"
         yield DoctorFinding(facts.node, severity, "dr-daemon-stopped", "fix-daemon-stopped")
     elif not facts.enabled_at_boot:
         yield _make_warning(facts, "daemon-not-enabled", "daemon-not-enabled")
     for title in facts.critical_incidents:
-        yield _make_error(facts, "critical", "alarms", title=title)
+        yield _make_error(facts, "critical", "alarms", title=localize(with_ref(title, facts.incident_refs.get(title))))
     if facts.alarms and not facts.critical_incidents:
         yield _make_warning(facts, "alarms", "alarms")
 
@@ -275,12 +280,12 @@ def is_systemd_unit(service: ServiceFact) -> bool:
 
 def make_unchecked(node: str, subject: str, fix: str = "", **args: object) -> DoctorFinding:
     """Return the note for something that could not be determined."""
-    return DoctorFinding(node, Severity.NOTE, f"dr-unchecked-{subject}", fix and f"fix-{fix}", args)
+    return DoctorFinding(node, "note", f"dr-unchecked-{subject}", fix and f"fix-{fix}", args)
 
 
 def _make_error(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:
-    return DoctorFinding(facts.node, Severity.ERROR, f"dr-{code}", f"fix-{fix}", args)
+    return DoctorFinding(facts.node, "error", f"dr-{code}", f"fix-{fix}", args)
 
 
 def _make_warning(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:
-    return DoctorFinding(facts.node, Severity.WARNING, f"dr-{code}", f"fix-{fix}", args)
+    return DoctorFinding(facts.node, "warning", f"dr-{code}", f"fix-{fix}", args)
