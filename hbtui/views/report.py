@@ -73,7 +73,7 @@ def build_content(document: Report, coverage: Sequence[str], status: ClusterStat
 def build_columns(group_width: int, width: int) -> tuple[Column, ...]:
     room = width - TIME_WIDTH - DOWNTIME_WIDTH - CAUSE_WIDTH - MIN_NODES_WIDTH
     return (
-        Column("SINCE", TIME_WIDTH),
+        Column("TIME", TIME_WIDTH),
         Column("GROUP", max(MIN_GROUP_WIDTH, min(group_width, room))),
         Column("DOWNTIME", DOWNTIME_WIDTH),
         Column("CAUSE", CAUSE_WIDTH),

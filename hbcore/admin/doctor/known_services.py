@@ -6,10 +6,11 @@ import math
 import re
 import time
 from collections.abc import Container, Iterable, Mapping
+from pathlib import Path
 
 from hbcore.api.requests.service_files import KnownService, KnownServices
 from hbcore.config.mounts import ZFS_AGENT, find_mount_point, get_pool
-from hbcore.host.procfs import list_mounts
+from hbcore.host.procfs import ROOT, list_mounts, list_processes
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Resource
 from hbcore.pacemaker.cib import constraints, groups, primitives
 from hbcore.pacemaker.cib.parameters import ParameterIndex
@@ -17,14 +18,24 @@ from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.service_profiles import find_profile, list_package_units
 
 
-async def find_in_config(config: ClusterConfig) -> KnownServices:
-    """Return the known services of hbcored's groups. Only this node's checks can tell which unit they watch here."""
+def find_in_config(config: ClusterConfig, root: Path = ROOT) -> KnownServices:
+    """Return the known services of hbcored's groups. `root` is the directory that contains /proc.
+
+    A check may name only a port. It then stands for every web server and proxy that runs here and is not a resource.
+    One that has failed on this node is still reported by another.
+    """
+    resources = [item for group in config.groups for item in (*group.resources, *group.disabled)]
+    managed = [find_profile(item.base_kind) for item in resources]
+    running = {name: find_profile(name) for _, name in list_processes(root)}
+    unmanaged = sorted(
+        name for name, found in running.items() if found and not found.is_exclusive and found not in managed
+    )
     services = []
     for group in config.groups:
         nodes = [node for node in config.resource_nodes if not group.excludes(node)]
         names: dict[str, bool] = {}  # whether each node has its own instance
         for check in group.checks:
-            names |= dict.fromkeys(await _list_checked_services(check), True)
+            names |= dict.fromkeys(_list_named_services(check) or (unmanaged if _may_probe_proxy(check) else []), True)
         for resource in (*group.resources, *group.disabled):
             parameters = resource.parameters if resource.agent == "ocf" else {}
             names |= dict.fromkeys(_list_services(resource.base_kind, parameters), resource.policy.per_node)
@@ -32,7 +43,6 @@ async def find_in_config(config: ClusterConfig) -> KnownServices:
             KnownService(name=name, group=group.display_name, nodes=nodes, is_per_node=is_per_node)
             for name, is_per_node in names.items()
         ]
-    resources = [item for group in config.groups for item in (*group.resources, *group.disabled)]
     group_dirs = {find_mount_point(item) for item in resources if not item.policy.per_node}
     group_dirs |= _list_pool_mounts({get_pool(item) for item in resources})
     return KnownServices(servers=list(config.resource_nodes), services=services, group_dirs=sorted(group_dirs - {""}))
@@ -85,7 +95,11 @@ def _list_services(kind: str, parameters: Mapping[str, str]) -> list[str]:
     return _keep_known(sorted(list_package_units(kind, parameters)) or [kind])
 
 
-async def _list_checked_services(check: CheckDef) -> list[str]:
+def _may_probe_proxy(check: CheckDef) -> bool:
+    return check.kind in (CheckKind.HTTP, CheckKind.TCP, CheckKind.RUN) and not check.leader
+
+
+def _list_named_services(check: CheckDef) -> list[str]:
     words = re.findall(r"[\w@.-]+", check.target) if check.kind in (CheckKind.RUN, CheckKind.SYSTEMD) else []
     return _keep_known([check.name, *words])
 

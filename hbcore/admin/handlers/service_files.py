@@ -15,7 +15,7 @@ def list_known_services(request: ListKnownServices, context: AdminContext) -> Kn
     if context.is_pacemaker:
         return known_services.find_in_cib(asyncio.run(snapshot.capture()))
     config, _ = context.load_draft()
-    return asyncio.run(known_services.find_in_config(config))
+    return known_services.find_in_config(config)
 
 
 @answer_query.register

@@ -198,7 +198,7 @@ async def test_file_system_that_hangs_is_given_up(hosts: list[Host], monkeypatch
         released.set()
 
 
-async def test_services_of_hbcored_include_those_that_are_only_checked() -> None:
+def test_services_of_hbcored_include_those_that_are_only_checked() -> None:
     config = parse_draft(
         {
             "ha.cf": b"node a b c\nucast lo 192.0.2.2",
@@ -207,12 +207,27 @@ async def test_services_of_hbcored_include_those_that_are_only_checked() -> None
             b"checks:\n  alive: {systemd: haproxy.service}",
         }
     )
-    known = await known_services.find_in_config(config)
+    known = known_services.find_in_config(config)
     assert [(item.name, item.nodes, item.is_per_node) for item in known.services] == [
         ("haproxy", ["a", "b"], True),
         ("postgresql@15-main", ["a", "b", "c"], False),
     ]
     assert known.group_dirs == ["/srv/db"]
+
+
+def test_check_of_a_port_stands_for_the_proxies_that_run_and_are_no_resource(tmp_path: Path) -> None:
+    for pid, name in enumerate(("haproxy", "nginx", "mysqld", "sshd"), 100):
+        (tmp_path / f"proc/{pid}").mkdir(parents=True)
+        (tmp_path / f"proc/{pid}/comm").write_text(f"{name}\n")
+    config = parse_draft(
+        {
+            "ha.cf": b"node a b\nucast lo 192.0.2.2",
+            "haresources": b"a 192.0.2.10\na 192.0.2.11 systemd:nginx",
+            "hbcore.yaml": b"schema: 1\ngroups:\n  192.0.2.10: {checks: [alive]}\nchecks:\n  alive: {tcp: 8404}",
+        }
+    )
+    found = known_services.find_in_config(config, tmp_path).services
+    assert [(item.name, item.group) for item in found] == [("haproxy", "192.0.2.10"), ("nginx", "192.0.2.11")]
 
 
 def test_services_of_pacemaker_respect_permanent_bans_only() -> None:
