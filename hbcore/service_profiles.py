@@ -207,6 +207,9 @@ PROFILES = (
     ),
 )
 
+# These fence a node off from the disks of its services, and leave it running.
+STORAGE_FENCE_AGENTS = ("fence_scsi", "fence_mpath")
+
 # An OCF agent, its parameter, the values that name a package's own data, and that package's units.
 # A pattern that also matches an unset parameter is the agent's default.
 _PACKAGE_DATA = (

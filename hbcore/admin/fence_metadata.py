@@ -24,12 +24,12 @@ from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.fence_devices import AGENT_NAME, CUTS_POWER, DEVICE_KEYS, needs_power_declaration
 from hbcore.daemon.drivers.fencing import declares_fabric_fencing, fetch_metadata, run_fence_agent
-from hbcore.fence_agents import STORAGE_FENCE_AGENTS
 from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice, Severity
 from hbcore.redact import MASK
+from hbcore.service_profiles import STORAGE_FENCE_AGENTS
 from hbcore.suggestions import find_closest
 
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests

@@ -15,9 +15,8 @@ from typing import Literal
 from msgspec import UNSET, Struct, UnsetType, msgpack
 from msgspec.structs import replace
 
-from hbcore.fence_agents import RESET_ONLY_FENCE_AGENTS, STORAGE_FENCE_AGENTS
 from hbcore.model.override import Override
-from hbcore.service_profiles import ServiceProfile, find_profile, list_package_units
+from hbcore.service_profiles import STORAGE_FENCE_AGENTS, ServiceProfile, find_profile, list_package_units
 
 MS = 1_000_000
 SECOND = 1_000_000_000
@@ -741,6 +740,9 @@ class Respawn(Struct, frozen=True):
     user: str
     argv: tuple[str, ...]
     location: SourceLocation = SourceLocation("")
+
+
+RESET_ONLY_FENCE_AGENTS = ("fence_sbd",)
 
 
 class FenceDevice(Struct, frozen=True):

@@ -21,9 +21,9 @@ from hbcore.api.client.history_notices import format_flaws, format_gaps
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.events import ClusterEvent, Period
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.fence_agents import STORAGE_FENCE_AGENTS
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_duration
+from hbcore.service_profiles import STORAGE_FENCE_AGENTS
 
 
 class Report(msgspec.Struct, frozen=True):
