@@ -151,12 +151,12 @@ def render_other_clusters(unhealthy: Sequence[tuple[str, str]], key: str, glyphs
     is_wide = width >= OTHER_CLUSTERS_WIDE_WIDTH
     shown = unhealthy[: 2 if is_wide else 1]
     marks = {"critical": glyphs.bad, "warning": glyphs.warn, "unknown": glyphs.unknown}
-    runs = [(f"{marks[state]} {truncate(name, 12, glyphs)} ", _HEALTH_TONES[state]) for name, state in shown]
+    runs = [(f"{marks[state]} {truncate(name, 12, glyphs)}  ", _HEALTH_TONES[state]) for name, state in shown]
     if len(unhealthy) > len(shown):
-        runs.append((f"+{len(unhealthy) - len(shown)} ", "muted"))
+        runs.append((f"+{len(unhealthy) - len(shown)}  ", "muted"))
     if runs and key and is_wide:
-        runs += [(f" {key}", "key"), (f" {_('Clusters')} ", "text")]
-    return (*runs, (" ", "text")) if runs else ()
+        runs += [(key, "key"), (f" {_('Clusters')}  ", "text")]
+    return tuple(runs)
 
 
 class _Part(Struct, frozen=True, eq=False):

@@ -46,7 +46,7 @@ def _list_cluster_obstacles(status: ClusterStatus, nodes: Collection[str], down:
         if group.state == "maintenance" or group.maintenance != "off":
             yield make_message("roll-maintenance", name=group.display_name)
     if any(alarm.code == "pcmk-why-maintenance" for alarm in status.alarms):
-        yield make_message("roll-maintenance", name=status.cluster)
+        yield make_message("roll-maintenance", name=status.display_name)
     if not status.quorum.quorate or status.quorum.forced:
         yield make_message("roll-no-quorum", node=status.node)
     for name in nodes:

@@ -147,6 +147,7 @@ class RollSession:
         """
         self.progress: RollProgress | None = None
         self.names = status.display_names
+        self._cluster_name = status.display_name
         self._on_log = on_log
         self._entry_node = status.node
         open_route = partial(connect, tool=tool, role=role, host_key_prompt=host_key_prompt, direct=True)
@@ -293,14 +294,15 @@ class RollSession:
                 indent = " " * len(f"{number}. {turn.node}")
                 steps += (make_message("roll-turn-more", indent=indent, text=line.coded) for line in others)
         warnings = [
-            ConfigFinding(severity="warning", code=message.code, text=message.coded, location=plan.cluster)
+            ConfigFinding(severity="warning", code=message.code, text=message.coded, location=self._cluster_name)
             for message in plan.warnings
         ]
         return DraftResult(
             command=command,
             steps=steps,
             findings={"": warnings} if warnings else {},
-            hazard=Hazard(message=make_message("roll-hazard"), name=plan.cluster),
+            hazard=Hazard(message=make_message("roll-hazard"), name=self._cluster_name),
+            cluster=self._cluster_name,
             display_names=self.names,
             details={"turns": [turn for turn in plan.turns if turn.node in nodes]},
         )
