@@ -45,6 +45,7 @@ NOT_IN_DIGEST = {
     "is_never_paused",  # each node tells its peers whether they may rely on its watchdog
     "fencing.covered_groups",  # follows from the groups and the other settings of the device
     "accepted_risks",  # must not affect the engine, which compares the digests
+    "label",  # only displayed, so that a rename affects no decision
     # only record where a setting came from
     *("applied_defaults", "groups.location", "groups.exclusive_reason", "groups.exclusive_source", "fencing.location"),
     *("groups.checks.location", "groups.resources.check.location", "groups.disabled.check.location"),
