@@ -75,7 +75,7 @@ def test_setup_asks_about_an_unlisted_service_and_a_script_gets_a_warning(admin:
     assert [server.status()["label"] for server in servers] == [CLUSTER_NAME] * 2
     admin.answer_questions(setup, [])
     assert "setup-name-kept" in list_codes("--cluster-name", "other", "--overwrite")
-    assert admin.run_json(*setup, "--cluster-name", "a b", code=1)["error"]["code"] == "init-option"
+    assert admin.run_json(*setup, "--cluster-name", "a b", code=2)["error"]["code"] == "init-option"
     assert admin.run_json(*setup, "--exclusive", "true", code=1)["error"]["code"] == "setup-other-cluster-running"
     admin.answer_questions(("--host", "node2", "resource", "add", "cache", "systemd:apache-htcacheclean"), ["", "n"], 1)
 
