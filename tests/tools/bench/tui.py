@@ -114,6 +114,15 @@ def measure_large_cluster(seconds: float, count: int) -> dict[str, float]:
         }
 
 
+def settle(terminal: Terminal) -> None:
+    """Answer the TUI's cursor queries until it has sent none for a second. Until then, it may discard keys."""
+    answered = -1
+    while answered != terminal.queries_answered:
+        answered = terminal.queries_answered
+        measure_idle(terminal, 1.0)
+        terminal.answer_cursor_queries()
+
+
 def measure_diagnosis_pages(seconds: float) -> dict[str, float]:
     metrics = {}
     with fake_node("fifty") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
@@ -123,17 +132,17 @@ def measure_diagnosis_pages(seconds: float) -> dict[str, float]:
         for name, (key, title, result) in PAGES.items():
             latencies = []
             for attempt in range(STARTS):
-                terminal.answer_cursor_queries()  # after a page has closed, keys are discarded until then
-                measure_idle(terminal, 0.5)
                 offset = len(terminal.out)
                 terminal.type(key)
                 latencies.append(1000 * terminal.until(title, 10.0, offset))
                 terminal.until(result, 30.0, offset)
-                measure_idle(terminal, 1.0)
+                settle(terminal)
                 if attempt == STARTS - 1:
                     metrics[f"{name}_cpu"] = measure_idle(terminal, seconds)[0] / overview_cpu
+                offset = len(terminal.out)
                 terminal.type("1")
-                measure_idle(terminal, 1.0)
+                terminal.until(b"LINKS", 30.0, offset)
+                settle(terminal)
             metrics[f"{name}_ms"] = max(latencies)
     return metrics
 
