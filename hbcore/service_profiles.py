@@ -55,7 +55,7 @@ class ServiceProfile(NamedTuple):
         check: Its health check, by key in hbcore.yaml. It must pass on every working installation.
         recovery: For a database that can recover while its unit is active.
         kill_after_s: The default of `kill_after`, or 0 for none.
-        log_file: Where it logs what is not in the journal, or "".
+        log_files: Where it may log what is not in the journal. A directory stands for its newest `*.log` files.
         config_files: The files that `hbctl doctor` compares between the nodes. A directory stands for all below it.
     """
 
@@ -67,7 +67,7 @@ class ServiceProfile(NamedTuple):
     check: Mapping[str, str] = {}
     recovery: RecoveryQuery | None = None
     kill_after_s: int = 0
-    log_file: str = ""
+    log_files: tuple[str, ...] = ()
     config_files: tuple[str, ...] = ()
 
 
@@ -102,7 +102,7 @@ def _define_postgresql(
         # After the crash of one backend, the server replays its log without exiting.
         recovery=RecoveryQuery(command, "postgres", "rejecting connections"),
         kill_after_s=30,  # its units wait for an hour, and a shutdown that is requested early in a recovery never ends
-        log_file=log_file,
+        log_files=(log_file,),
         config_files=config_files,
     )
 
@@ -115,6 +115,7 @@ def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
         data_query=DataQuery("my_print_defaults mysqld server mariadb mariadbd", "^--datadir=(/.*)$", "/var/lib/mysql"),
         check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
         kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
+        log_files=("/var/log/mysql/error.log", "/var/log/mariadb/mariadb.log", "/var/log/mysql/mysqld.log"),
         config_files=(
             *_list_below("/etc/mysql", "my.cnf", "conf.d", "mariadb.conf.d", "mysql.conf.d"),
             *_list_below("/etc", "my.cnf", "my.cnf.d"),
@@ -152,13 +153,14 @@ PROFILES = (
         "database",
         "redis(-server)?",
         data_dir="/var/lib/redis",
+        log_files=("/var/log/redis/redis-server.log", "/var/log/redis/redis.log"),
         config_files=("/etc/redis/redis.conf", "/etc/redis.conf"),
     ),
     ServiceProfile(
         "web",
         "apache2?",
         is_exclusive=False,
-        log_file="/var/log/apache2/error.log",
+        log_files=("/var/log/apache2/error.log",),
         config_files=_list_below(
             "/etc/apache2", "apache2.conf", "ports.conf", "envvars", "conf-enabled", "mods-enabled", "sites-enabled"
         ),
@@ -167,14 +169,14 @@ PROFILES = (
         "web",
         "httpd",
         is_exclusive=False,
-        log_file="/var/log/httpd/error_log",
+        log_files=("/var/log/httpd/error_log",),
         config_files=_list_below("/etc/httpd", "conf", "conf.d", "conf.modules.d"),
     ),
     ServiceProfile(
         "web",
         "nginx",
         is_exclusive=False,
-        log_file="/var/log/nginx/error.log",
+        log_files=("/var/log/nginx/error.log",),
         config_files=_list_below(
             "/etc/nginx", "nginx.conf", "conf.d", "default.d", "modules-enabled", "sites-enabled", "snippets"
         ),
@@ -183,11 +185,13 @@ PROFILES = (
         "web",
         "lighttpd",
         is_exclusive=False,
-        log_file="/var/log/lighttpd/error.log",
+        log_files=("/var/log/lighttpd/error.log",),
         config_files=_list_below("/etc/lighttpd", "lighttpd.conf", "modules.conf", "conf.d", "conf-enabled"),
     ),
     ServiceProfile("web", "caddy", is_exclusive=False, config_files=("/etc/caddy",)),
-    ServiceProfile("", "haproxy", is_exclusive=False, config_files=("/etc/haproxy",)),
+    ServiceProfile(
+        "", "haproxy", is_exclusive=False, log_files=("/var/log/haproxy.log",), config_files=("/etc/haproxy",)
+    ),
     # The units of the NFS server and of WireGuard stay active when their service, which is in the kernel, is gone.
     ServiceProfile(
         "",
@@ -203,12 +207,28 @@ PROFILES = (
         config_files=("/etc/wireguard/{interface}.conf",),
     ),
     ServiceProfile(
-        "", "smbd?", check={"tcp": "445"}, log_file="/var/log/samba/log.smbd", config_files=("/etc/samba/smb.conf",)
+        "", "smbd?", check={"tcp": "445"}, log_files=("/var/log/samba/log.smbd",), config_files=("/etc/samba/smb.conf",)
     ),
 )
 
 # These fence a node off from the disks of its services, and leave it running.
 STORAGE_FENCE_AGENTS = ("fence_scsi", "fence_mpath")
+
+# The services that commonly run on every node while a group only checks them, and the ports to which the usual
+# commands of such checks connect. They only select the log that is shown for a check.
+LISTENING_UNITS = (
+    "haproxy",
+    "nginx",
+    "caddy",
+    "apache2",
+    "httpd",
+    "lighttpd",
+    "patroni",
+    "dnsmasq",
+    "unbound",
+    "named",
+)
+CLIENT_PORTS = {"dig": 53, "kdig": 53, "drill": 53, "nslookup": 53, "pg_isready": 5432, "redis-cli": 6379}
 
 # An OCF agent, its parameter, the values that name a package's own data, and that package's units.
 # A pattern that also matches an unset parameter is the agent's default.
@@ -233,10 +253,16 @@ def find_profile(name: str) -> ServiceProfile | None:
                 check={key: value.format_map(values) for key, value in profile.check.items()},
                 data_query=query and query._replace(command=query.command.format_map(values)),
                 recovery=recovery and recovery._replace(command=recovery.command.format_map(values)),
-                log_file=profile.log_file.format_map(values),
+                log_files=tuple(path.format_map(values) for path in profile.log_files),
                 config_files=tuple(path.format_map(values) for path in profile.config_files),
             )
     return None
+
+
+def list_log_files(name: str) -> tuple[str, ...]:
+    """Return the `log_files` of a unit, or of the service that an OCF agent such as "ocf:heartbeat:nginx" runs."""
+    profile = find_profile(name.rpartition(":")[2] if name.startswith("ocf:") else name)
+    return profile.log_files if profile else ()
 
 
 def list_package_units(agent: str, parameters: Mapping[str, str]) -> set[str]:

@@ -11,6 +11,7 @@ _KEY_LABELS = {
     "exclamation_mark": "!",
     "at": "@",
     "comma": ",",
+    "dollar_sign": "$",
     "delete": "Del",
     "space": "Space",
     "plus": "+",
@@ -29,6 +30,16 @@ _KEY_LABELS = {
     "left": "Left",
     "right": "Right",
 }
+_INDISTINCT_KEYS = {"ctrl+h", "ctrl+i", "ctrl+m", "return"}  # a terminal sends them as Backspace, Tab and Enter
+
+
+def parse_key(text: str) -> str | None:
+    """Return Textual's name for a key that is given as an ASCII character or by that name, or None if there is none."""
+    from textual import keys  # `hbtui --once` needs no Textual
+
+    names = {keys._character_to_key(character): character for character in map(chr, range(0x21, 0x7F))}
+    known = {key.value for key in keys.Keys if not key.value.startswith("<")} - _INDISTINCT_KEYS
+    return next((name for name in (*names, *known) if text in (name, names.get(name))), None)
 
 
 def resolve_keys(action_id: str, default: str, remapped: Mapping[str, str]) -> list[str]:

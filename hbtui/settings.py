@@ -1,10 +1,11 @@
-"""Read and write the user's settings file: theme, glyphs, key bindings and named clusters.
+"""Read and write the user's settings file: theme, glyphs, key bindings, commands and named clusters.
 
 The file has one directive per line:
 
     theme hbtui-light
     glyphs ascii
     key node.standby f5 B
+    node-command ctrl+t Top top
     cluster shop root@hb1 root@hb2
 
 An invalid line is reported with its number and ignored; it never prevents the TUI from starting. Saving a setting
@@ -13,6 +14,7 @@ rewrites only that setting's line, so the other lines keep their comments and or
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -20,6 +22,7 @@ from pathlib import Path
 from msgspec import Struct, field
 
 from hbcore.api.client.public import (
+    ControlError,
     encode_text,
     find_closest,
     find_in_value,
@@ -30,9 +33,11 @@ from hbcore.api.client.public import (
     split_settings_words,
 )
 from hbcore.messages import format_message
+from hbtui import user_commands
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
-DIRECTIVES = ("theme", "glyphs", "key", "cluster")
+DIRECTIVES = ("theme", "glyphs", "key", "cluster", *user_commands.DIRECTIVES)
+_COMMENT = re.compile(r"""('[^']*'|"(?:\\.|[^"\\])*"|\\.)|(?<=\s)#.*""")  # the group skips what is quoted
 
 default_path = get_settings_path
 
@@ -45,6 +50,7 @@ class TuiSettings(Struct):
         glyphs: One of `GLYPH_MODES`.
         keys: Comma-separated key names by binding ID, as in a Textual keymap.
         clusters: The connection targets of each named cluster.
+        commands: The user's own commands.
         errors: A message for each invalid line.
     """
 
@@ -52,6 +58,7 @@ class TuiSettings(Struct):
     glyphs: str = "auto"
     keys: dict[str, str] = field(default_factory=dict)
     clusters: dict[str, list[str]] = field(default_factory=dict)
+    commands: list[user_commands.UserCommand] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
 
 
@@ -67,7 +74,13 @@ def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
     settings = TuiSettings()
     for number, line in enumerate(split_settings_lines(data), 1):
         tokens = split_settings_words(line)
-        if tokens and (error := _check_characters(tokens) or _apply_directive(settings, tokens, action_ids)):
+        if not tokens:
+            continue
+        if tokens[0] in user_commands.DIRECTIVES:
+            error = _add_command(settings, line, f"{path}:{number}")
+        else:
+            error = _check_characters(tokens) or _apply_directive(settings, tokens, action_ids)
+        if error:
             settings.errors.append(f"{path}:{number}: {error}")
     return settings
 
@@ -100,6 +113,20 @@ def _apply_directive(settings: TuiSettings, tokens: list[str], action_ids: Seque
             return format_message("tui-settings-no-value", value=directive)
         case _:
             return _describe_unknown(tokens[0], DIRECTIVES)
+    return ""
+
+
+def _add_command(settings: TuiSettings, line: str, location: str) -> str:
+    """Like `_apply_directive`, for a command. As in a shell, only a `#` that begins a word begins a comment."""
+    try:
+        words = shlex.split(_COMMENT.sub(lambda match: match[1] or "", line))
+        if error := _check_characters([words[0], *words[2:]]):
+            return error
+        settings.commands.append(user_commands.parse_command(words, location))
+    except ValueError:
+        return format_message("tui-command-open-quote")
+    except ControlError as error:
+        return str(error)
     return ""
 
 

@@ -47,6 +47,7 @@ STYLES = {
     "strong": "bold",
     "ok": "$success",
     "bad": "bold $error",
+    "error": "$error",
     "warn": "$warning",
     "busy": "bold $accent",
     "calm": "$secondary",

@@ -19,7 +19,13 @@ from textual.notifications import SeverityLevel
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.api.client.public import SHARED_CONNECTIONS, ControlError, UnknownHostKey, describe_restriction
+from hbcore.api.client.public import (
+    SHARED_CONNECTIONS,
+    ConnectionTarget,
+    ControlError,
+    UnknownHostKey,
+    describe_restriction,
+)
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Role
@@ -44,6 +50,7 @@ from screens.actions import demo as demo_actions
 from screens.actions import drbd, edit_group, group, history, incident, membership, node, resource, session, setup
 from screens.actions import filter as filter_actions
 from screens.actions import roll as roll_actions
+from screens.actions import shell as shell_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
@@ -52,6 +59,7 @@ from screens.message_row import DialogMessageRow, ShownMessage
 from screens.pages import doctor, report
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
+from screens.pages.logs import LogsPage
 from screens.pages.overrides import OverridesPage
 from screens.pages.roll import RollPage
 from screens.pages.settings import SettingsPage
@@ -75,11 +83,12 @@ TICK_S = 0.25  # the one timer of an idle TUI
 # Only the last tab may be hidden, so that the numbers have no gap and are the same in every cluster.
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, ConfigurationTab, RisksTab, LoadBalancerTab)
 PAGES = (  # those with actions of their own
-    AlarmsPage, ClustersPage, doctor.DoctorPage, OverridesPage, report.ReportPage, RollPage, SettingsPage, WhatIfPage,
+    AlarmsPage, ClustersPage, doctor.DoctorPage, LogsPage, OverridesPage, report.ReportPage, RollPage, SettingsPage,
+    WhatIfPage,
 )  # fmt: skip
 ACTION_MODULES = (
     filter_actions, node, drbd, group, resource, edit_group, membership, incident, history, session, setup,
-    roll_actions, doctor, report,
+    roll_actions, doctor, report, shell_actions,
     demo_actions,
 )  # fmt: skip
 
@@ -192,7 +201,7 @@ class HbApp(BaseApp):
 
     def load_settings(self) -> TuiSettings:
         """Read the settings file, and check the action IDs in it."""
-        return settings.load(settings.default_path(), [action.id for action in self.all_actions])
+        return settings.load(settings.default_path(), [a.id for a in self.all_actions if a.section != "commands"])
 
     def reload_settings(self) -> TuiSettings:
         self.apply_settings(self.load_settings())
@@ -203,6 +212,7 @@ class HbApp(BaseApp):
         if user_settings.glyphs != self.settings.glyphs:
             self.set_glyphs(choose_glyphs(user_settings.glyphs))
         self.settings, self.model.keymap = user_settings, user_settings.keys
+        self._load_user_commands()
         self.bind_actions()
         self.watch_saved_clusters(user_settings.clusters)
         theme_name = theme.select_theme(self.no_color, user_settings.theme)
@@ -214,6 +224,15 @@ class HbApp(BaseApp):
         ]
         if errors:
             self.notify("; ".join(errors), severity="warning", timeout=SETTINGS_ERROR_TIMEOUT_S)
+
+    def _load_user_commands(self) -> None:
+        """Replace the actions for the user's own commands, and add their errors to those of the settings."""
+        self.global_actions = [action for action in self.global_actions if action.section != "commands"]
+        self.all_actions = [action for action in self.all_actions if action.section != "commands"]
+        actions, errors = shell_actions.build_command_actions(self, self.settings.commands)
+        self.global_actions += actions
+        self.all_actions = [*self.all_actions, *actions]
+        self.settings.errors += errors
 
     def set_glyphs(self, glyphs: Glyphs) -> None:
         self.model.glyphs = glyphs
@@ -494,6 +513,9 @@ class HbApp(BaseApp):
 
     def reconnect_now(self, *, refused_too: bool = False) -> None:
         self.feed.reconnect_now(refused_too=refused_too)
+
+    def find_ssh_route(self, node: str) -> ConnectionTarget | None:
+        return self.feed.find_ssh_route(node)
 
     async def connect_to_cluster(self, targets: Sequence[str], then: str = "") -> None:
         self.leave_history()

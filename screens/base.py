@@ -10,7 +10,7 @@ from msgspec import Struct
 from textual import getters, work
 from textual.containers import Vertical
 
-from hbcore.api.client.public import ApiClient, ControlError, UnknownHostKey
+from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Role
@@ -29,7 +29,9 @@ if TYPE_CHECKING:
     from hbtui.settings import TuiSettings
 
 ViewT = TypeVar("ViewT", bound="View")
-HelpSection = Literal["nodes", "groups", "cluster", "configuration", "navigation", "history", "session", "demo"]
+HelpSection = Literal[
+    "nodes", "groups", "cluster", "configuration", "commands", "navigation", "history", "session", "demo"
+]
 
 
 class UiAction(Struct, frozen=True):
@@ -108,6 +110,7 @@ class BaseApp(TypeaheadApp):
         demo: The running demo, if any.
         requested_role: The lower role that the user asked for on the command line, if any.
         all_actions: Every action, including those of views that are not open.
+        settings: The user's settings that are in effect.
     """
 
     model: AppModel
@@ -116,6 +119,7 @@ class BaseApp(TypeaheadApp):
     demo: Demo | None
     requested_role: Role | None
     all_actions: Sequence[UiAction]
+    settings: TuiSettings
 
     @property
     def view(self) -> View:
@@ -234,6 +238,10 @@ class BaseApp(TypeaheadApp):
         """Retry lost connections without waiting for their backoff. See `StatusFeed.reconnect_now`."""
         raise NotImplementedError
 
+    def find_ssh_route(self, node: str) -> ConnectionTarget | None:
+        """Return the SSH target for a login to a node, or None if its name is not a host name."""
+        raise NotImplementedError
+
     def action_suspend(self) -> None:
         """Suspend the TUI and return to the shell, if there is one."""
         raise NotImplementedError
@@ -262,6 +270,7 @@ class View(Vertical):
         REQUIRES: The backend capability without which the tab is hidden.
         ACTIONS: The actions that are offered only while this view is shown.
         FILTERABLE: Whether the view applies `ViewContext.row_filter`, so that the filter key is offered.
+        FILTER_HINT_CODE: The code of the message in the empty filter, if the view has a syntax of its own.
         EXPLAINS_INCIDENTS: Whether the view shows the impact and next action itself, so that the headline need not.
         POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
     """
@@ -270,6 +279,7 @@ class View(Vertical):
     REQUIRES: ClassVar[str] = ""
     ACTIONS: ClassVar[tuple[UiAction, ...]] = ()
     FILTERABLE: ClassVar[bool] = False
+    FILTER_HINT_CODE: ClassVar[str] = ""
     EXPLAINS_INCIDENTS: ClassVar[bool] = False
     POLL_INTERVAL_S: ClassVar[float] = 0.0
 

@@ -8,6 +8,7 @@ from textual.binding import Binding
 from textual.containers import Horizontal
 from textual.widgets import Input, Label
 
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import discard_typeahead
 from screens.base import BaseApp
@@ -30,12 +31,7 @@ class FilterBar(Horizontal):
     def __init__(self) -> None:
         super().__init__()
         self.display = False
-        self.input = Input(
-            placeholder=_("words  !word  state:failed  node:node2  prefer:node1  moved:yes"),
-            max_length=MAX_FILTER_LENGTH,
-            compact=True,
-            select_on_focus=False,
-        )
+        self.input = Input(max_length=MAX_FILTER_LENGTH, compact=True, select_on_focus=False)
 
     def compose(self) -> ComposeResult:
         yield Label("/")
@@ -47,6 +43,9 @@ class FilterBar(Horizontal):
         self.display = bool(text)
 
     def open(self) -> None:
+        code = self.app.view.FILTER_HINT_CODE
+        rows_hint = _("words  !word  state:failed  node:node2  prefer:node1  moved:yes")
+        self.input.placeholder = format_message(code) if code else rows_hint
         self.display = True
         self.input.cursor_position = len(self.input.value)
         self.screen.set_focus(self.input)

@@ -59,6 +59,7 @@ COMMAND_SUPPORT = {
     "node cancel": CommandSupport(HBCORED, "pcs cluster node"),
     "group list": BOTH,
     "group show": BOTH,
+    "group logs": BOTH,
     "group add": BOTH,
     "group edit": BOTH,
     "group remove": BOTH,

@@ -8,6 +8,8 @@ of both.
 `recorder` captures the input and output of every engine step for `hbctl replay`.
 `recording_format` encodes and decodes those files, and `recording_retention` decides which of them to keep.
 
+`journal` reads the logs of services on request, through `log_file_helper` and `checked_service`. They are not stored.
+
 `quota` divides disk space between history and recordings. Both write from background threads, so a slow or full disk
 causes gaps in the records but never delays the daemon.
 """

@@ -34,6 +34,7 @@ from hbcore.messages.en import (
     keepalived,
     lab,
     links,
+    logs,
     lvs,
     migration,
     monitoring,
@@ -54,6 +55,7 @@ from hbcore.messages.en import (
     tui_diagnosis,
     tui_forms,
     tui_setup,
+    tui_shell,
     tui_wizard,
 )
 from hbcore.messages.i18n import translate_template
@@ -77,6 +79,7 @@ _CATALOG_MODULES = (
     drbd,
     lab,
     links,
+    logs,
     lvs,
     compat,
     pacemaker,
@@ -90,6 +93,7 @@ _CATALOG_MODULES = (
     tui_diagnosis,
     tui_forms,
     tui_setup,
+    tui_shell,
     tui_wizard,
     alerts,
     incidents,

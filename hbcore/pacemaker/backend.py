@@ -71,6 +71,7 @@ from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import Observation, build_links, build_status
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 from hbcore.paths import get_runtime_dir
+from hbcore.service_profiles import list_log_files
 
 # A background crm_mon redraws its screen on every change, which signals that a refresh is due. Since Pacemaker 3 it
 # does so only on a terminal, so it runs on a pty. With an interval below 100 ms it would spin while Pacemaker is down.
@@ -196,7 +197,7 @@ class PacemakerBackend:
             raise ControlError("journal-no-resource", resource=params.resource, group=params.group)
         agent_class, _, name = resource.agent.partition(":")
         unit = name if agent_class in ("systemd", "service", "lsb") else ""  # journalctl appends ".service"
-        return await self._journal.read(self._status.node, unit, params.after)
+        return await self._journal.read(self._status.node, unit, list_log_files(unit or resource.agent), params)
 
     async def get_full_status(self) -> ClusterStatus:
         return self.get_status()

@@ -159,6 +159,17 @@ class StatusFeed:
             self._supervisor.cancel()
         await _close_sessions(self._sessions.values(), self._tasks.values())
 
+    def find_ssh_route(self, node: str) -> ConnectionTarget | None:
+        """Return how to log in to a node: as its session does if that uses SSH, and otherwise by its name."""
+        sources = self._model.store.sources
+        for target, session in self._sessions.items():
+            if sources[target].node == node and not session.target.is_local:
+                return session.target
+        entry = next(iter(self._sessions))
+        status = self._nodes.get(node)
+        routes = list_ssh_routes(status, self._sessions[entry].target, sources[entry].node) if status else []
+        return next(iter(routes), None)
+
     def _get_client(self, target: str) -> ApiClient | None:
         session = self._sessions.get(target)
         return session.client if session is not None else None

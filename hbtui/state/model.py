@@ -304,7 +304,7 @@ class AppModel(Struct):
             group = self.selected_group()
             names = group.nodes if group is not None and len(group.nodes) == 1 else []
         else:
-            names = [name.partition("/")[0]] if kind in ("node", "link", "fence") else []
+            names = [name.partition("/")[0]] if kind in ("node", "link", "fence", "log") else []
         return next((node for node in self.status.nodes if node.name in names), None) if self.status else None
 
     def list_destinations(self, verb: str, group_name: str | None) -> list[str]:

@@ -49,14 +49,16 @@ def stop_until_foreground() -> None:
 
 @contextlib.contextmanager
 def leave_keys_to_child() -> Iterator[None]:
-    """Make Ctrl+C end only a child process that uses the terminal, and disable Ctrl+Z.
+    """Make the interrupt and quit keys end only a child process that uses the terminal, and disable Ctrl+Z.
 
     A child inherits an ignored signal, but not a handler. If Ctrl+Z stopped it, this process would wait for it forever.
     """
     on_interrupt = signal.signal(signal.SIGINT, lambda *_: None)
+    on_quit = signal.signal(signal.SIGQUIT, lambda *_: None)
     on_stop = signal.signal(signal.SIGTSTP, signal.SIG_IGN)
     try:
         yield
     finally:
         signal.signal(signal.SIGINT, on_interrupt)
+        signal.signal(signal.SIGQUIT, on_quit)
         signal.signal(signal.SIGTSTP, on_stop)

@@ -141,38 +141,18 @@ def render_latest_output(outputs: Sequence[OperationOutput], shorten: Callable[[
         failed = output.outcome in ("failed", "unknown")
         if failed or (output.operation != "monitor" and output.resource not in seen):
             seen.add(output.resource)
-            lines.append(((format_time(output.at) + " ", "muted"), _summarize_output(output, shorten)))
+            lines.append(((format_time(output.at) + " ", "muted"), summarize_output(output, shorten)))
             tail = output.lines[-MAX_OUTPUT_LINES:] or ([output.detail] if failed else [])
             lines += [(("  ", "text"), (line, "muted")) for line in tail]
     return _render_section("OUTPUT", lines)
 
 
-def _summarize_output(output: OperationOutput, shorten: Callable[[str], str]) -> tuple[str, str]:
+def summarize_output(output: OperationOutput, shorten: Callable[[str], str]) -> tuple[str, str]:
     exit_text = format_message("tui-output-exit", exit=output.exit_code) if output.exit_code is not None else ""
     operation = f"{output.event or output.operation} {output.resource}"
     outcome = _(output.outcome)
     summary = format_message("tui-output-header", operation=operation, node=shorten(output.node), outcome=outcome)
     return summary + exit_text, "bad" if output.outcome in ("failed", "unknown") else "strong"
-
-
-def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], str], first_node: str = "") -> Lines:
-    """Return the output of operations: those on `first_node`, then the rest, each newest first.
-
-    `shorten` abbreviates a node name.
-    """
-    lines: Lines = []
-    for output in sorted(outputs, key=lambda run: (run.node != first_node, -run.at)):
-        duration = formatting.format_latency(output.duration_ms)
-        lines.append(
-            (
-                (f"{format_datetime(output.at)} ", "muted"),
-                _summarize_output(output, shorten),
-                (f", {duration}", "muted"),
-            )
-        )
-        lines += [((f"  {line}", "text"),) for line in output.lines or [output.detail]]
-        lines.append((("", "text"),))
-    return lines or [((format_message("tui-output-none"), "muted"),)]
 
 
 def _render_state(style: StateStyle, nodes: Sequence[str], age_s: float | None) -> Cell:

@@ -9,13 +9,12 @@ from collections.abc import Callable
 from functools import partial
 
 from hbcore.api.schema.actions import Action
-from hbcore.api.schema.agents import HOOKS_RESOURCE
 from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, ref_of
 from screens.actions.node import confirm_on_node, confirm_test
 from screens.base import BaseApp, UiAction
-from screens.pages.output import OutputPage
+from screens.pages.logs import LogsPage
 
 GROUP = ("group", "resource")
 
@@ -41,15 +40,13 @@ def open_output(app: BaseApp) -> None:
         open_logs(app, group.name, app.model.selected_resource() or "")
 
 
-def open_logs(app: BaseApp, group_name: str, resource: str, first_node: str = "") -> None:
-    """Show the logs of a resource or, if the group has none of that name, of all its resources and hooks.
-
-    The operations on `first_node` come first.
-    """
-    groups = app.model.status.groups if app.model.status else []
-    members = [member.name for group in groups if group.name == group_name for member in group.resources]
-    resources = [resource] if resource in members else [*members, HOOKS_RESOURCE]
-    app.open_page(OutputPage(app.model, group_name, resources, first_node))
+def open_logs(app: BaseApp, group_name: str, resource: str, node: str = "") -> None:
+    """Show the logs of a resource or of its whole group, on `node` or else where it has failed or runs."""
+    group = app.model.status.find_group(group_name) if app.model.status else None
+    if group is None:
+        app.notify(format_message("tui-logs-no-group"), severity="warning")
+    else:
+        app.open_page(LogsPage(app.model, group, resource, node))
 
 
 # -- Conditions --------------------------------------------------------------------------------------------------------
@@ -140,8 +137,8 @@ ACTIONS = (
     UiAction("group.test", "T", "Test failover", lambda app: confirm_test(app, app.model.selected_group()),
              "Move the group to each node, and connect to it", "groups", GROUP, mutates=True, requires="group test",
              blocker=find_test_blocker),
-    UiAction("ui.output", "l", "Logs", open_output, "Script output, and the journal of systemd units", "groups",
-             GROUP, footer=5),
+    UiAction("ui.output", "l", "Logs", open_output, "Follow and search the service's logs and the script output",
+             "groups", GROUP, footer=5),
     UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),
              "Move all groups off this group's node", "groups", GROUP,
              mutates=True, requires="standby", blocker=find_standby_blocker),

@@ -115,7 +115,7 @@ ACTIONS = (
     UiAction("ui.help", "question_mark,f1", "Help", open_help, "List and search all keys", "session", footer=92),
     UiAction("ui.command", "colon,ctrl+p", "Commands", lambda app: app.action_command_palette(),
              "Search all actions, nodes and groups", "session", footer=93),
-    UiAction("ui.suspend", "ctrl+z", "Shell", lambda app: app.action_suspend(), "Suspend to shell; `fg` resumes",
+    UiAction("ui.suspend", "ctrl+z", "Suspend", lambda app: app.action_suspend(), "Suspend to shell; `fg` resumes",
              "session"),
     UiAction("ui.quit", "q,ctrl+q", "Quit", lambda app: app.exit(), "Quit; running commands continue", "session",
              footer=94),

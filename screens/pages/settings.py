@@ -6,6 +6,7 @@ same time already has it.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import get_args
@@ -45,9 +46,12 @@ def can_be_offered_together(app: BaseApp, first: UiAction, second: UiAction) -> 
     return not (first.keys and first.keys == second.keys and (first.when or second.when))
 
 
-def find_key_conflict(app: BaseApp, action: UiAction, key: str) -> str | None:
-    """Return the label of whatever else `key` does where `action` is offered, or None if it is free."""
-    for other in app.all_actions:
+def find_key_conflict(app: BaseApp, action: UiAction, key: str, pending: Sequence[UiAction] = ()) -> str | None:
+    """Return the label of whatever else `key` does where `action` is offered, or None if it is free.
+
+    `pending` has further actions, which the app does not have yet.
+    """
+    for other in (*app.all_actions, *pending):
         is_bound = other.id != action.id and key in resolve_keys(other.id, other.keys, app.model.keymap)
         if is_bound and can_be_offered_together(app, action, other):
             return other.format_label(app)
@@ -92,6 +96,8 @@ class SettingsPage(TableView):
 
     def on_mount(self) -> None:
         self.user_settings = settings.load(self.path, [action.id for action in self.app.all_actions])
+        if self.user_settings.commands == self.app.settings.commands != []:
+            self.user_settings.errors = self.app.settings.errors  # only the app knows which of their keys are taken
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         app = self.app
@@ -109,6 +115,8 @@ class SettingsPage(TableView):
         wide = view.width >= KEY_IDS_MIN_WIDTH
         actions = {action.id: action for action in app.all_actions}.values()
         for section in get_args(HelpSection):
+            if section == "commands":  # their keys are in their own lines of the file
+                continue
             rows += paragraph_rows(section, format_message(f"tui-section-{section}").upper(), view)
             for action in (action for action in actions if action.section == section):
                 names = " ".join(format_keys(action.id, action.keys, self.model.keymap)) or "-"

@@ -29,6 +29,7 @@ ENTRY_POINTS = {
     "hbcore.cli.hbctl",
     "hbcore.cli.install.documentation",
     "hbcore.daemon",
+    "hbcore.history.log_file_helper",
     "hbcore.host.storage.claim_helper",
     "hbcore.lab",
     "hbcore.lab.pacemaker",

@@ -19,6 +19,7 @@ PAGE_OPENERS = {
     "AlarmsPage": "ui.alarm",
     "ClustersPage": "ui.clusters",
     "DoctorPage": "ui.doctor",
+    "LogsPage": "ui.output",
     "OverridesPage": "ui.overrides",
     "RollPage": "cluster.roll",
     "ReportPage": "ui.report",

@@ -17,7 +17,6 @@ from textual.command import CommandPalette
 from hbcore.api.client.last_command import load_last_command
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
-from hbcore.api.schema.agents import JournalEntry
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, StateOverride
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
@@ -526,18 +525,6 @@ async def test_copy_yields_a_quoted_dry_run_command() -> None:
         await tui.select("group:a; touch x")
         await tui.press("y")
         assert tui.app.clipboard.endswith(f"group move 'a; touch x' {NODE2} --dry-run")
-
-
-@pytest.mark.system
-async def test_log_page_keeps_the_end_of_the_journal_in_view() -> None:
-    async with running_tui(WIDE) as tui:
-        tui.cluster.journal = [JournalEntry(at=1e9 + n, source="httpd", text=f"entry-{n}.") for n in range(90)]
-        await tui.select(GROUP_ROW)
-        await tui.press("l")
-        await tui.shows("entry-89.")
-        tui.cluster.journal.append(JournalEntry(at=2e9, source="httpd", text="entry-90."))
-        await tui.shows("entry-90.")
-        assert tui.text.count("entry-89.") == 1
 
 
 async def test_only_the_actions_of_the_backend_are_offered() -> None:

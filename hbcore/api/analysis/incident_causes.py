@@ -211,7 +211,9 @@ class Narrator:
         alike = [item for item in alike if not item.kind.is_restatement] or alike
         nodes = self._cluster.sort_nodes(name for item in alike for name in list_named_nodes(item))
         resource = get_name(lead.problem.coded, "resource")
-        if cause.view == "logs" and not resource:
+        # With hbcored, a group's ID may be the name of its first resource, whose log is not the one that is meant.
+        is_about_group = group is not None and not group.kind and lead.problem.subject == group.name
+        if cause.view == "logs" and not resource and not is_about_group:
             resource = lead.problem.subject
         names = {
             "resource": [resource],

@@ -9,6 +9,15 @@ from hbcore.api.analysis.event_filter import SEVERITIES, BookkeepingFilter, sele
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incident_advice import NextAction
 from hbcore.api.analysis.incidents import Incident, build_status_document, list_incidents
+from hbcore.api.analysis.log_causes import (
+    Failure,
+    LogLine,
+    Rank,
+    find_cause,
+    get_log_name,
+    list_failures,
+    select_failure_events,
+)
 from hbcore.api.analysis.outages import (
     Outage,
     OutageStep,
@@ -61,7 +70,16 @@ from hbcore.api.client.connection import (
     query_node,
 )
 from hbcore.api.client.history import OutageCollector
-from hbcore.api.client.journal import JournalFollower, describe_log_file
+from hbcore.api.client.journal import (
+    FIRST_ENTRIES,
+    MAX_EVENTS,
+    JournalFollower,
+    has_more,
+    iter_log_notes,
+    list_log_lines,
+    list_log_nodes,
+    list_output_lines,
+)
 from hbcore.api.client.last_command import LastCommand, forget_last_command, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
@@ -85,6 +103,7 @@ from hbcore.api.client.session import MANUAL_RETRY_CODES, ClientSession, Connect
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.ssh_login import SHARED_CONNECTIONS
+from hbcore.api.client.ssh_program import build_login_argv
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.client.user_settings import (
@@ -111,10 +130,12 @@ from hbcore.suggestions import find_closest
 
 __all__ = [
     "AFTER",
+    "FIRST_ENTRIES",
     "GROUP_OPTIONS",
     "INCONCLUSIVE_ERRORS",
     "MANUAL_RETRY_CODES",
     "MASK",
+    "MAX_EVENTS",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
     "SEVERITIES",
@@ -136,11 +157,13 @@ __all__ = [
     "DoctorFinding",
     "EventUpdate",
     "ExaminedNode",
+    "Failure",
     "GroupOption",
     "HostKeyPrompt",
     "Incident",
     "JournalFollower",
     "LastCommand",
+    "LogLine",
     "NextAction",
     "NodeProgress",
     "NodeView",
@@ -151,6 +174,7 @@ __all__ = [
     "PeerSession",
     "PeerStatus",
     "Period",
+    "Rank",
     "RecoveryOption",
     "Report",
     "Risk",
@@ -164,6 +188,7 @@ __all__ = [
     "UnknownHostKey",
     "apply_and_follow",
     "build_apply_params",
+    "build_login_argv",
     "build_node_view",
     "build_remote_command",
     "build_report",
@@ -178,7 +203,6 @@ __all__ = [
     "describe_acceptance",
     "describe_idle_node",
     "describe_last_served",
-    "describe_log_file",
     "describe_outcome",
     "describe_restriction",
     "describe_risk",
@@ -193,6 +217,7 @@ __all__ = [
     "fetch_incident_events",
     "fetch_incidents",
     "find_acknowledgment",
+    "find_cause",
     "find_closest",
     "find_contradictions",
     "find_in_value",
@@ -221,8 +246,10 @@ __all__ = [
     "get_check_state",
     "get_config_dir",
     "get_fencing_state",
+    "get_log_name",
     "get_node_state",
     "get_settings_path",
+    "has_more",
     "has_role",
     "is_check_url",
     "is_database_agent",
@@ -231,10 +258,15 @@ __all__ = [
     "is_secret_name",
     "is_supported",
     "is_unfenced_pair",
+    "iter_log_notes",
     "list_addresses",
+    "list_failures",
     "list_incidents",
     "list_links",
+    "list_log_lines",
+    "list_log_nodes",
     "list_open_risks",
+    "list_output_lines",
     "list_recovery_options",
     "list_replica_notes",
     "list_resource_replicas",
@@ -255,6 +287,7 @@ __all__ = [
     "replay_records",
     "resolve_node_target",
     "save_last_command",
+    "select_failure_events",
     "select_related_events",
     "split_parameters",
     "split_settings_lines",

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import os
 import re
+import shlex
 from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
@@ -150,12 +151,37 @@ class SharedSshTransport(ProcessTransport):
         super().__init__(target, argv, "no-ssh", has_terminal=False)
 
 
+def build_login_argv(target: ConnectionTarget, command: Sequence[str] = (), *, may_share: bool = True) -> list[str]:
+    """Return the command line for the user's own login on the terminal, with all of the user's ssh_config.
+
+    Args:
+        target: The host. `sudo` is ignored.
+        command: What to run there instead of a shell. Each word arrives as one argument.
+        may_share: Use the connection for which this process has already asked for a password, if there is one.
+    """
+    argv = ["ssh", "-t", *_list_config_options(), *_list_target_options(target)]
+    argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
+    if may_share and (control_socket := SHARED_CONNECTIONS.find_socket(target)):
+        argv += ["-o", "ControlMaster=no", "-S", escape_tokens(control_socket)]
+    if command:
+        return [*argv, "-o", "RemoteCommand=none", "--", target.host, shlex.join(command)]
+    return [*argv, "--", target.host]
+
+
 def _build_ssh_argv(target: ConnectionTarget, options: Sequence[str]) -> list[str]:
     """Return ssh's command line up to the host. A later -S overrides its ControlPath."""
-    config = os.environ.get("HBCORE_SSH_CONFIG")
-    argv = ["ssh", "-T", *(["-F", config] if config else []), *_NO_SESSION_SETTINGS, *options]
+    argv = ["ssh", "-T", *_list_config_options(), *_NO_SESSION_SETTINGS, *options]
     argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
-    argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
+    return [*argv, *_list_target_options(target)]
+
+
+def _list_config_options() -> list[str]:
+    config = os.environ.get("HBCORE_SSH_CONFIG")
+    return ["-F", config] if config else []
+
+
+def _list_target_options(target: ConnectionTarget) -> list[str]:
+    options = [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
     if target.address:  # the user's own shared connection to `target.host` would lead to another node
-        argv += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
-    return argv
+        options += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
+    return options

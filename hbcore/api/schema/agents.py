@@ -57,32 +57,41 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
     event: str = ""
 
 
-MAX_JOURNAL_ENTRIES = 100
+MAX_LOG_ENTRIES = 2000
 
 
 class JournalParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "journal", which returns up to 100 journal entries of a resource's systemd unit.
+    """Parameters of "journal", which returns entries of a service's journal, and of the log files in its profile.
 
     Attributes:
         group: The ID of a group.
-        resource: The name of a resource in `group`; for a Pacemaker clone, without "@NODE".
+        resource: The name of a resource in `group`; for a Pacemaker clone, without "@NODE". "" with `check`.
         node: The node whose journal to read; "" for the responding node. With Pacemaker, it must be that node.
         after: The `cursor` of an earlier result, to get the entries that follow it; "" for the last entries.
+        check: The name of a health check of `group`, to read the logs of the service that it watches.
+        limit: The maximum number of entries from the journal and from each file, up to 2000.
+        failed_at: A Unix time. A log without a cursor then also has up to `limit` entries from before that time.
+        files_after: Like `after`, for each `LogFileExcerpt.path` that has a cursor. If null, no file is read.
     """
 
     group: str
     resource: str
     node: str = ""
     after: str = ""
+    check: str = ""
+    limit: int = 100
+    failed_at: float | None = None
+    files_after: dict[str, str] | None = None
 
 
 class JournalEntry(ApiStruct, frozen=True, kw_only=True):
-    """One message in a unit's journal.
+    """One message in a unit's journal, or one line of a log file.
 
     Attributes:
-        at: Its Unix time.
-        source: The name of the program that wrote it, as that program gives it.
-        text: Its first 1000 bytes, without control characters and with known secrets masked.
+        at: Its Unix time. A line without one has that of the line before it.
+        source: The name of the program that wrote it, as that program gives it; or the name of the file.
+        text: Its first 1000 bytes, without control characters and with known secrets masked. "[...]" stands for text
+            that is left out.
     """
 
     at: float
@@ -90,16 +99,34 @@ class JournalEntry(ApiStruct, frozen=True, kw_only=True):
     text: str
 
 
+class LogFileExcerpt(ApiStruct, frozen=True, kw_only=True):
+    """Consecutive lines of one log file. `entries`, `cursor` and `has_more` are as in `JournalExcerpt`.
+
+    Attributes:
+        path: The file or directory, as the service's profile names it.
+        error: Why it could not be read; otherwise null.
+    """
+
+    path: str
+    entries: list[JournalEntry] = []
+    cursor: str = ""
+    has_more: bool = False
+    error: Message | None = None
+
+
 class JournalExcerpt(ApiStruct, frozen=True, kw_only=True):
-    """Consecutive entries of the journal of one unit on one node.
+    """Consecutive entries of the logs of one service on one node.
 
     Attributes:
         node: The node on which they were written.
-        unit: The name of the unit; "" if the resource has none.
-        entries: The entries, oldest first.
+        unit: The name of the unit; "" if the resource has none, or if none was found for the check.
+        entries: The entries of the journal, oldest first.
         cursor: The position of the last entry that has been returned so far; "" if there is none.
         resource: In the output of hbctl, the name of the resource; otherwise "".
-        error: In the output of hbctl, why the journal could not be read; otherwise null.
+        error: Why the journal could not be read; otherwise null. Without `files_after`, the request fails instead.
+        check: In the output of hbctl, the name of the check; otherwise "".
+        has_more: The limit was reached. There may be later entries if a cursor was given, and otherwise earlier ones.
+        files: The log files that exist. Null if none were requested, or if the node's release does not read them.
     """
 
     node: str
@@ -108,6 +135,9 @@ class JournalExcerpt(ApiStruct, frozen=True, kw_only=True):
     cursor: str = ""
     resource: str = ""
     error: Message | None = None
+    check: str = ""
+    has_more: bool = False
+    files: list[LogFileExcerpt] | None = None
 
 
 class AgentsParams(ApiStruct, frozen=True, kw_only=True):

@@ -83,6 +83,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.override import CleanupOverride
+from hbcore.service_profiles import list_log_files
 
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -192,11 +193,19 @@ class DaemonBackend:
         state = self._engine.state
         if params.node not in ("", state.node_name):
             return await self._peers.fetch_journal(params)
-        resources = [item for group in state.config.groups if group.name == params.group for item in group.resources]
-        resource = next((item for item in resources if item.name == params.resource), None)
+        groups = [group for group in state.config.groups if group.name == params.group]
+        if params.check:
+            check = next((item for group in groups for item in group.checks if item.name == params.check), None)
+            if check is None:
+                raise ControlError("logs-no-check", check=params.check, group=params.group)
+            unit = await self._journal.find_checked_unit(check, groups[0], state.config.groups)
+            return await self._journal.read(state.node_name, unit, list_log_files(unit), params)
+        resource = next((item for group in groups for item in group.resources if item.name == params.resource), None)
         if resource is None:
             raise ControlError("journal-no-resource", resource=params.resource, group=params.group)
-        return await self._journal.read(state.node_name, await self._catalog.find_unit(resource), params.after)
+        unit = await self._catalog.find_unit(resource)
+        paths = list_log_files(f"ocf:{resource.kind}" if resource.agent == "ocf" else unit)
+        return await self._journal.read(state.node_name, unit, paths, params)
 
     async def get_full_status(self) -> ClusterStatus:
         state = self._engine.state

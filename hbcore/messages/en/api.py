@@ -45,8 +45,7 @@ MESSAGES: dict[str, str] = {
     "journal-no-resource": "{group} has no resource {resource}.",
     "journal-unreadable": "Cannot read the journal on {node}: {reason}.",
     "journal-other-node": "With Pacemaker, this needs a connection to that node: use --host {node}.",
-    "journal-missing": "The journal of {resource} on {node} is not shown. {reason}",
-    "journal-log-file": "By default, {resource} writes its own log to {path} on {node}.",
+    "journal-missing": "The log of {resource} on {node} is not shown. {reason}",
     "journal-empty": "The journal of {resource} on {node} is empty.",
     "role-too-low": "Permission denied: this request ({method}) requires the role {required_role}, and your role is "
     "{role}. Members of haclient are operators; root is an admin (--sudo).",

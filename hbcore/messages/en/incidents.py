@@ -182,7 +182,7 @@ MESSAGES: dict[str, str] = {
     "step-stop-by-hand": "Stop {resource} by hand on {node}, then clear the failure",
     "step-fix-service": "Read the logs of {resource} on {node}, fix it, then clear the failure",
     "step-fix-and-restart": "Read the logs of {resource} on {node}, fix the cause, then restart {group}",
-    "step-fix-check": "Read the output of the check on {node}, and repair the service",
+    "step-fix-check": "Read the logs on {node}, and repair the service",
     "step-split-brain": "Make sure that only one node runs {group}, then check its data",
     "step-check-data": "Check the data of {group}, then acknowledge the alarm",
     "step-explain-group": "Look up why {group} does not start",

@@ -13,7 +13,7 @@ MESSAGES: dict[str, str] = {
     "help-events-group": "show only the events that concern this group",
     "help-events-node": "show only the events that occurred on this node or concern it",
     "help-events-severity": "show only the events that are at least this severe",
-    "help-logs-follow": "keep printing new journal entries",
+    "help-logs-follow": "keep printing new lines",
     "help-limit": "show only the last N events (default 100, or 10 with --follow)",
     "help-health": "Give the verdict of `hbctl status` as an exit code. This is a Nagios plugin: it prints one line, "
     "and exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).",
@@ -126,8 +126,8 @@ MESSAGES: dict[str, str] = {
     "that its group is tried again.",
     "example-resource-cleanup": "hbctl resource cleanup apache2",
     "help-resource-logs": "Show the output of a resource's last operations. Each node keeps 64 KiB of its last start, "
-    "stop and monitor operation. For a systemd unit, an admin also gets its journal from the node on which it runs or "
-    "failed.",
+    "stop and monitor operation. An admin also gets the service's journal and log files, from the node on which it "
+    "runs or failed.",
     "example-resource-logs": "hbctl resource logs apache2 --follow\nhbctl resource logs apache2 --operation start",
     "help-agent-list": "List the installed resource agents and services. The names can be used in `hbctl group add`.",
     "example-agent-list": "hbctl agent list sql\nhbctl agent list --class systemd\nhbctl agent list --class stonith",

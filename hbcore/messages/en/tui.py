@@ -44,8 +44,6 @@ MESSAGES: dict[str, str] = {
     # The confirmation dialog
     "tui-output-loading": "Fetching logs ...",
     "tui-node-safe-to-stop": "This node can be safely rebooted or powered off.",
-    "tui-journal-heading": "JOURNAL",
-    "tui-output-none": "No script has run since the daemons started.",
     "tui-change-validating": "Validating the change on all nodes ...",
     "tui-change-errors": "Validation failed: the change cannot be applied.",
     "tui-change-done": "Configuration applied ({elapsed}).",

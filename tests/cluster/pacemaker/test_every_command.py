@@ -70,7 +70,15 @@ WORKING = (
     "system install monitoring --prefix /tmp/root", "system remove-gates --dry-run",
     "lb setup-real-server 192.168.100.151 --dry-run", f"replay {RECORDING}",
 )  # fmt: skip
-TESTED_SEPARATELY = ("takeover", "undo", "resource logs", "node fence", "fence confirm", "cluster migrate pacemaker")
+TESTED_SEPARATELY = (
+    "takeover",
+    "undo",
+    "group logs",
+    "resource logs",
+    "node fence",
+    "fence confirm",
+    "cluster migrate pacemaker",
+)
 # The arguments of the refused commands that need some.
 ARGUMENTS = {
     "node add": "node3", "node remove": "node2", "node replace": "node2 node3",
@@ -145,6 +153,8 @@ def test_host_can_be_neither_set_up_nor_migrated(c: Cluster) -> None:
 def test_logs_of_an_ocf_resource_refer_to_the_events(c: Cluster) -> None:
     """tests/cluster/resources/test_journal.py reads those of a systemd unit."""
     result = hbctl(c, "resource logs website-ip")
+    assert result.code == 1 and "hbctl events" in result.err
+    result = hbctl(c, "group logs website")
     assert result.code == 1 and "hbctl events" in result.err
 
 

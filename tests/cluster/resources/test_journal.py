@@ -1,4 +1,4 @@
-"""`hbctl resource logs` and the filters of `hbctl events`, on servers with a real systemd and journald."""
+"""The logs of services and the filters of `hbctl events`, on servers with a real systemd and journald."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hbcore.history.journal import MAX_MESSAGE_BYTES
-from tests.support.cluster.containers import NET
+from tests.support.cluster.containers import NET, VIP
 from tests.support.cluster.queries import until
 from tests.support.cluster.workstation import NEEDS_SERVERS, Workstation, admin
 
@@ -73,6 +73,40 @@ def test_journal_is_followed_to_the_node_that_takes_over(admin: Workstation) -> 
     assert json.loads(event)["code"] == "start-failed"
 
 
+INSTALL_HAPROXY = r"""set -e
+systemctl start systemd-journald.socket systemd-journald
+printf 'frontend health\n    bind 127.0.0.1:8404\n    monitor-uri /health\n' >>/etc/haproxy/haproxy.cfg
+mkdir -p /run/haproxy
+systemctl enable --now haproxy
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.needs("haproxy")
+def test_cause_is_found_for_a_service_that_the_group_only_checks(admin: Workstation) -> None:
+    node1, node2 = servers = [admin.add_server(), admin.add_server()]
+    for server in servers:
+        server.run(INSTALL_HAPROXY)
+    admin.run("cluster", "setup", "--profile", "vm", "node1", "node2", "--address", VIP, "--name", "proxy", "--yes")
+    node1.run("hbctl group check proxy --http http://127.0.0.1:8404/health --interval 1s --yes")
+    node1.run("echo a private line >/var/log/haproxy.log; sed -i s/monitor-uri/monitor-url/ /etc/haproxy/haproxy.cfg")
+    node1.run("systemctl restart haproxy", check=False)
+
+    def read_logs() -> Any:
+        return json.loads(node2.run("hbctl group logs proxy --json", check=False))
+
+    cause = until(lambda: read_logs()["cause"], 60)
+    assert cause["node"] == "node1" and "unknown keyword 'monitor-url'" in cause["text"]
+    until(lambda: len(read_logs()["journals"]) == 2, 60)
+    failed, running = read_logs()["journals"]
+    assert [(item["node"], item["unit"]) for item in (failed, running)] == [
+        ("node1", "haproxy.service"),  # nothing listens there
+        ("node2", "haproxy.service"),
+    ]
+    assert [entry["text"] for file in failed["files"] for entry in file["entries"]] == ["a private line"]
+    assert node1.execute("grep -rs 'a private line' /var/lib/hbcore /run/hbcore").stdout == ""
+
+
 START_PACEMAKER = f"""set -e
 groupadd --force --gid {{haclient}} haclient
 mkdir -p /etc/corosync/uidgid.d
@@ -103,5 +137,6 @@ def test_pacemaker_journal_is_read_over_ssh_from_the_node_that_runs_the_unit(adm
     until(lambda: node2.execute("crm_mon --one-shot | grep 'Started node1'").returncode == 0, 120)
     logs = admin.run_json("resource", "logs", "jobs", "--host", "node2")
     assert any(text.startswith("serving") for text in list_messages(logs, "node1"))
+    assert list_messages(admin.run_json("group", "logs", "jobs", "--host", "node2"), "node1")
     (excerpt,) = json.loads(node2.run("hbctl resource logs jobs --json", check=False))["journals"]
     assert excerpt["error"]["code"] == "journal-other-node"

@@ -63,6 +63,7 @@ from hbcore.api.schema.status import (
 )
 from hbcore.api.server.server import ApiServer
 from hbcore.daemon.api.backend import ABILITIES
+from hbcore.history.journal import JournalReader
 from hbtui.data.store import StatusSource
 from hbtui.state.model import AppModel
 
@@ -200,6 +201,7 @@ class FakeCluster:
         self.records: list[HistoryRecord] = []
         self.is_recording = True
         self.journal: list[JournalEntry] = []
+        self.log_files: dict[str, Path] = {}  # by node; read as a daemon would
         self.lvs_directors: list[LvsDirector] = []
         self.server: ApiServer | None = None
         self._ids = itertools.count(1)
@@ -221,6 +223,8 @@ class FakeCluster:
         return self.get_status()
 
     async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        if (path := self.log_files.get(params.node)) is not None:
+            return await JournalReader().read(params.node, "", [str(path)], params)
         entries = self.journal[int(params.after or 0) :]
         return JournalExcerpt(node=params.node, entries=entries, cursor=str(len(self.journal) or ""))
 

@@ -1,6 +1,8 @@
 """Serve a fake cluster from a separate process.
 
-python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|shop1|shop2|shop3|big|fifty]
+python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|shop1|shop2|shop3|big|fifty|logs]
+
+With "logs", the first of 50 groups has failed, and the cause is in the middle of a log of 1 GB beside the socket.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.changes import QueryParams
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.status import ClusterStatus
+from tests.support.tui.logging_cluster import fail_resource, write_log
 from tests.support.tui.memory_cluster import FakeCluster, degraded_status, healthy_status, large_status, serving
 from tests.support.tui.shop import shop_status
 from tests.support.tui.untrusted_status import hostile_status
@@ -72,10 +75,18 @@ class DiagnosedCluster(JitteringCluster):
         return NodeFacts(node=status.node, uname=status.node, config_dir="/etc/ha.d", services=units)
 
 
+def build_logs_status() -> ClusterStatus:
+    status = large_status(3, 50, 3)
+    first, *others = status.groups
+    database = replace(first.resources[-1], name="postgresql", agent="systemd:postgresql")
+    return replace(status, groups=[replace(first, resources=[*first.resources[:-1], database]), *others])
+
+
 SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
     "big": lambda: large_status(32, 400, 5),
     "fifty": lambda: large_status(3, 50, 3),
     **{f"shop{number}": partial(shop_status, node=f"node{number}") for number in (1, 2, 3)},
+    "logs": build_logs_status,
     "healthy": healthy_status,
     "troubled": degraded_status,
     "hostile": lambda: hostile_status("\x1b]0;owned\x07\x1b[31m[/x]\x9b2J"),
@@ -85,7 +96,12 @@ SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
 async def main(path: Path, scenario: str) -> None:
     special_types: dict[str, type[FakeCluster]] = {"big": ChurningCluster, "fifty": DiagnosedCluster}
     cluster_type = special_types.get(scenario, JitteringCluster if "shop" in scenario else FakeCluster)
-    async with serving(cluster_type(SCENARIOS[scenario]()), path):
+    cluster = cluster_type(SCENARIOS[scenario]())
+    if scenario == "logs":
+        node, failed_at = cluster.current_status.node, time.time() - 600
+        cluster.log_files = {node: write_log(path.with_name("postgresql.log"), failed_at, 10**9)}
+        fail_resource(cluster, node, "postgresql", failed_at)
+    async with serving(cluster, path):
         print("ready", flush=True)
         await asyncio.Event().wait()
 

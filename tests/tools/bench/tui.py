@@ -9,6 +9,9 @@ are sent at random times, so that some coincide with a status update.
 
 The doctor and report pages are opened in a cluster with 50 groups, for which they list 50 errors and 500 outages. The
 time is that until the page's title is painted. Their idle cost is compared with that of the overview.
+
+The log page is opened in a cluster of 50 groups, until it shows a cause that lies in the middle of a file of 1 GB. That
+file is read as on a real node. The idle cost is measured with the page open, and after it has been closed.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ from pathlib import Path
 from statistics import median, quantiles
 
 from tests.support.tui.pilot import WIDE
-from tests.support.tui.terminal import Terminal, fake_node
+from tests.support.tui.terminal import CURSOR_QUERY, Terminal, fake_node
 
 KEY_INTERVAL_S = (0.05, 0.4)  # between two keys
 STARTS = 5
@@ -38,6 +41,10 @@ TARGETS = {  # label and limit
     "key_p95_ms": ("32 nodes: key latency, p95, ms", 50.0),
     "key_cpu_ms": ("32 nodes: CPU time per key, p95, ms", 50.0),
     "large_cpu": ("32 nodes: idle CPU, % of a core", 5.0),
+    "logs_ms": ("50 groups: log of 1 GB opens, median, ms", 200.0),
+    "logs_cpu_ms": ("50 groups: CPU time for it, with node's, ms", 200.0),
+    "logs_cpu": ("50 groups: idle CPU in the log, % of a core", 1.5),
+    "logs_after_cpu": ("50 groups: idle CPU afterward, % of a core", 1.5),
     "memory": ("32 nodes: memory (RSS), MB", 90.0),
     "doctor_ms": ("50 groups: open doctor, slowest, ms", 200.0),
     "report_ms": ("50 groups: open report, slowest, ms", 200.0),
@@ -50,6 +57,12 @@ PAGES = {"doctor": ("E", b"Doctor", b"50 errors"), "report": ("%", b"Report", b"
 def read_cpu_ms(pid: int) -> float:
     """Return the CPU time of a process in milliseconds. Unlike latency, it hardly depends on the machine's load."""
     return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6
+
+
+def read_family_cpu_ms(pid: int) -> float:
+    """Like `read_cpu_ms`, but include the children that have ended (proc_pid_stat(5))."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return read_cpu_ms(pid) + 1000 * (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
 
 def read_rss_mb(pid: int) -> float:
@@ -147,6 +160,35 @@ def measure_diagnosis_pages(seconds: float) -> dict[str, float]:
     return metrics
 
 
+def measure_logs(seconds: float) -> dict[str, float]:
+    with fake_node("logs") as (socket, node), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
+        terminal.until(b"group-000", 30.0)
+        terminal.type("\t")  # to the first group
+        pids = terminal.process.pid, node.pid
+        latencies, cpu_times = list[float](), list[float]()
+        for attempt in range(STARTS):
+            measure_idle(terminal, 1.0)
+            offset, before, started = len(terminal.out), sum(map(read_family_cpu_ms, pids)), time.monotonic()
+            terminal.type("l")
+            terminal.until(b"No space left", 30.0, offset)
+            latencies.append(1000 * (time.monotonic() - started))
+            cpu_times.append(sum(map(read_family_cpu_ms, pids)) - before)
+            if attempt == STARTS - 1:
+                measure_idle(terminal, 1.0)
+                cpu, _bytes_s = measure_idle(terminal, seconds)
+            offset = len(terminal.out)
+            terminal.type("\x1b")
+            terminal.until(CURSOR_QUERY, 30.0, offset)  # until it is answered, keys are discarded
+            terminal.answer_cursor_queries()
+        measure_idle(terminal, 3.0)
+        return {
+            "logs_ms": median(latencies),
+            "logs_cpu_ms": median(cpu_times),
+            "logs_cpu": cpu,
+            "logs_after_cpu": measure_idle(terminal, seconds)[0],
+        }
+
+
 def main() -> int:
     """Print the measurements. Return 1 if a target was missed."""
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.tui", description=__doc__)
@@ -156,6 +198,7 @@ def main() -> int:
     options = parser.parse_args()
     metrics = measure_small_cluster(options.seconds) | measure_large_cluster(options.seconds, options.keys)
     metrics |= measure_diagnosis_pages(options.seconds)
+    metrics |= measure_logs(options.seconds)
     if options.json:
         print(json.dumps({"load": os.getloadavg()[0], **metrics}))
     else:

@@ -17,7 +17,6 @@ from hbcore.api.analysis.incident_titles import MAX_TITLE_CELLS
 from hbcore.api.analysis.summary import count_links
 from hbcore.api.client.public import format_applying, list_incidents
 from hbcore.api.schema.actions import PlannedEffect
-from hbcore.api.schema.agents import OperationOutput
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import CheckStatus, ClusterStatus, ConfigProgress, GroupStatus
@@ -385,24 +384,6 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
 def test_stale_status_is_unknown() -> None:
     dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
     assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
-
-
-def test_output_from_the_incidents_node_comes_first() -> None:
-    failed = OperationOutput(
-        group="g",
-        resource="r",
-        operation="start",
-        outcome="failed",
-        exit_code=1,
-        detail="",
-        at=1.0,
-        duration_ms=1.0,
-        lines=["why"],
-        node=NODE1,
-    )
-    outputs = [failed, replace(failed, at=2.0, node=NODE2, lines=["later"])]
-    assert "later" in detail.render_output(outputs, str)[1][0][0]
-    assert "why" in detail.render_output(outputs, str, NODE1)[1][0][0]
 
 
 def test_hbctl_and_the_tui_name_a_silent_nodes_state_alike() -> None:

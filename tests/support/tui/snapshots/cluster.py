@@ -29,7 +29,15 @@ from hbcore.api.requests.service_files import (
     ServiceFile,
 )
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, PlannedEffect, SettleResult
-from hbcore.api.schema.agents import AgentDetails, AgentParameter, OperationOutput, OutputParams
+from hbcore.api.schema.agents import (
+    AgentDetails,
+    AgentParameter,
+    JournalEntry,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
 from hbcore.api.schema.changes import DraftParams, DraftResult, QueryParams
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
@@ -63,6 +71,7 @@ from hbcore.api.schema.status import (
     RiskAcceptance,
     StateOverride,
 )
+from hbcore.api.server.connection import MAX_FILTERED_EVENTS
 from hbcore.messages.coded_text import coded
 from tests.support.tui.memory_cluster import FakeCluster
 
@@ -361,6 +370,15 @@ ANSWERS: dict[type[QueryRequest[Any]], object] = {
 }
 
 
+APACHE_JOURNAL = (  # the age in seconds, the program and the message
+    (1801, "systemd", "Starting apache2.service - The Apache HTTP Server..."),
+    (1801, "apachectl", "(98)Address already in use: AH00072: make_sock: could not bind to address [::]:80"),
+    (1801, "apachectl", "AH00015: Unable to open logs"),
+    (1801, "systemd", "apache2.service: Failed with result 'exit-code'."),
+    (1790, "systemd", "Started apache2.service - The Apache HTTP Server."),
+)
+
+
 class ShopNode(FakeCluster):
     """One node of the cluster. It previews every command and change, but its state never changes."""
 
@@ -387,6 +405,20 @@ class ShopNode(FakeCluster):
 
     def get_status(self) -> ClusterStatus:
         return self.current_status
+
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
+        """Add a failure for the log page alone. It is the only screen that has the node search its events."""
+        events = super().get_events(since, limit, local_only=local_only)
+        if limit != MAX_FILTERED_EVENTS:
+            return events
+        text = coded("start-failed", group="web", resource="apache2", node="node1", detail="exit code 1")
+        return [*events, ClusterEvent(id=99, at=NOW - 1800, node="node1", code="start-failed", text=text, subject=WEB)]
+
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        if params.after or params.resource != "apache2":
+            return JournalExcerpt(node=params.node, cursor=params.after, files=[])
+        entries = [JournalEntry(at=NOW - age_s, source=source, text=text) for age_s, source, text in APACHE_JOURNAL]
+        return JournalExcerpt(node=params.node, unit="apache2.service", entries=entries, cursor="1", files=[])
 
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         output = OperationOutput(

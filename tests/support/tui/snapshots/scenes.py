@@ -69,7 +69,7 @@ async def visit_pages(tui: Recorder) -> None:
         ("node details", "node:node1", "enter"),
         ("what if", "node:node2", "D"),
         ("group details", f"group:{DB}", "enter"),
-        ("output", f"group:{WEB}", "l"),
+        ("logs", f"group:{WEB}", "l"),
         ("overrides", "node:node1", "r"),
         ("clusters", "node:node1", "0"),
         ("doctor", "node:node1", "E"),
