@@ -17,7 +17,8 @@ MASK = "****"
 MAX_KNOWN_SECRETS = 4096  # the oldest is forgotten first
 MIN_SUBSTRING_BYTES = 4  # a shorter secret is masked only as a whole word, or it would make all output unreadable
 MIN_TOKEN_CHARS = 8  # shorter text is masked only if it is known to be a secret
-_SECRET_WORD = "pass|pwd|secret|token|community|access_key|api_?key"  # matches anywhere in a name
+BMC_KEY = "hexadecimal_kg"  # fence_ipmilan(8)
+_SECRET_WORD = f"pass|pwd|secret|token|community|access_key|api_?key|{BMC_KEY}"  # matches anywhere in a name
 _SECRET_NAME = re.compile(_SECRET_WORD, re.IGNORECASE)
 # Names that contain such a word, but whose value is a switch, a number or the location of a secret.
 _HARMLESS_NAME = re.compile(r"passive|bypass|pass_?thr|(file|path|dir|script|timeout)$", re.IGNORECASE)

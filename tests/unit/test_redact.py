@@ -32,6 +32,7 @@ from hbcore.redact import (
         "/etc/app/db.password: SECRET",
         "1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615",
         "snmp community = SECRET",
+        "hexadecimal_kg=SECRET",
     ],
 )
 def test_secrets_are_masked(text: str) -> None:

@@ -26,7 +26,7 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import parse_bool
 from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_duration_entry, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, FenceDevice, SourceLocation
-from hbcore.redact import is_secret_name
+from hbcore.redact import BMC_KEY, is_secret_name
 from hbcore.service_profiles import STORAGE_FENCE_AGENTS
 
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
@@ -118,7 +118,9 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
     options = {name: get_text(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():
-        if is_secret_name(name):
+        if name == BMC_KEY:
+            report.refuse(get_line(entries[name]), "fencing-secret", option=name)
+        elif is_secret_name(name):
             report.error(get_line(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
             report.error(get_line(entries[name]), "fencing-value", option=name)

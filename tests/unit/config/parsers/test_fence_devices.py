@@ -112,3 +112,11 @@ def test_invalid_device_is_reported_with_its_line_number(line: str, code: str) -
 def test_stonith_directive_error_suggests_a_replacement(line: str, says: str) -> None:
     (problem,) = ha_cf.parse(f"{line}\n")[1]
     assert says in format_message(problem.code, **dict(problem.args))
+
+
+def test_bmc_key_is_refused_in_clear_text_but_a_committed_one_still_works() -> None:
+    parsed, problems = hbcore_yaml.parse(f"{HEAD}  node1: {{agent: fence_ipmilan, hexadecimal_kg: ab12}}\n")
+    assert [(problem.code, problem.is_refusal) for problem in problems] == [("fencing-secret", True)]
+    assert parsed.fencing[0].options == (("hexadecimal_kg", "ab12"),)
+    parsed, problems = hbcore_yaml.parse(f"{HEAD}  node1: {{agent: fence_ipmilan, hexadecimal_kg_file: /etc/kg}}\n")
+    assert problems == () and parsed.fencing[0].secrets == (("hexadecimal_kg", "/etc/kg"),)
