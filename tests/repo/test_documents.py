@@ -56,8 +56,8 @@ def _anchors(page: Path) -> set[str]:
 def test_cited_sections_exist() -> None:
     """Covers citations by path, as in comments. `make docs` checks only the anchors of links."""
     cited = citations(r"(?<![\w/])docs/[\w./-]+\.md#(?u:[\w-]+)", [*project_files(), ROOT / "pyproject.toml"])
-    sections = [(path, *text.split("#")) for path, text in cited]
-    assert [(path, page, anchor) for path, page, anchor in sections if anchor not in _anchors(ROOT / page)] == []
+    sections = [(path, *text.partition("#")) for path, text in cited]
+    assert [(path, page, anchor) for path, page, _, anchor in sections if anchor not in _anchors(ROOT / page)] == []
 
 
 @cache
