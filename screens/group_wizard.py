@@ -342,7 +342,13 @@ class GroupWizard(ModalScreen[None]):
             is_unfenced = self.model.status is None or is_unfenced_pair(self.model.status)
             return fields.build_policy_fields(draft, self.other_groups, source.has_option, is_unfenced_pair=is_unfenced)
         requires_node = draft.config is not None and source.has_option("failback")  # every line of haresources has one
-        return fields.build_basics_fields(draft, self.catalog.nodes, self.other_groups, requires_node=requires_node)
+        return fields.build_basics_fields(
+            draft,
+            self.catalog.nodes,
+            self.other_groups,
+            requires_node=requires_node,
+            can_limit=source.has_option("nodes"),
+        )
 
     def get_values(self, page: Page) -> dict[str, str]:
         return page.values if isinstance(page, WizardResource) else self.draft.options

@@ -48,9 +48,9 @@ _GROUP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")  # as hbcore.yaml requ
 
 
 def build_basics_fields(
-    draft: GroupDraft, nodes: Sequence[str], other_groups: Sequence[str], *, requires_node: bool
+    draft: GroupDraft, nodes: Sequence[str], other_groups: Sequence[str], *, requires_node: bool, can_limit: bool
 ) -> list[FormField]:
-    """Return the name, preferred node and note. With `requires_node`, the node cannot be left to the cluster."""
+    """Return the name, the nodes and the note. With `requires_node`, the user must choose the preferred one."""
 
     def validate_name(name: str) -> str | None:
         if name in other_groups:
@@ -58,12 +58,19 @@ def build_basics_fields(
         is_valid = _GROUP_NAME.fullmatch(name) or (draft.config is not None and name == draft.config.title)
         return None if is_valid else format_message("tui-wizard-name-bad")
 
+    def validate_nodes(text: str) -> str | None:
+        unknown = [name for name in split_names(text) if name not in nodes]
+        return format_message("tui-wizard-unknown-node", name=unknown[0]) if unknown else None
+
+    limit = FormField("nodes", "Only on nodes", "all nodes", validate=validate_nodes, suggestions=nodes,
+                      help="The other nodes need neither the group's software nor its disks.")  # fmt: skip
     return [
         FormField("name", "Name", required=draft.config is None, validate=validate_name,
                   help="Identifies the group on screen and in commands."),
         FormField("prefer", "Preferred node", kind="choice",
                   choices=nodes if requires_node else (("", _("automatic")), *nodes),
                   help="The node that normally runs the group. Left and Right change it."),
+        *([limit] if can_limit else []),
         FormField("note", "Note", "optional", help="A comment that is stored with the group."),
     ]  # fmt: skip
 

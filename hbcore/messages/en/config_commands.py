@@ -123,7 +123,7 @@ MESSAGES: dict[str, str] = {
     "changes. The groups concerned stop first, and start again with the new configuration.",
     "review-omitting": "Waiting until the groups concerned have stopped on all nodes.",
     "review-resumes": "The groups that an incomplete change has stopped may start again.",
-    "change-needs-stop": "this change requires stopping {groups}. Pass --yes for a restart on the same node. Or run "
+    "change-needs-stop": "this change requires stopping {groups}. Pass --yes for a restart as previewed. Or run "
     "`{commands}`, repeat the change, and run `hbctl group start GROUP`, which may choose another node.",
     "change-group-unprobed": "this change restarts {group}, which could not start until {node} has probed it. Resolve "
     "what `hbctl group show {group}` reports. To accept the outage, run `hbctl group stop {group}` first.",

@@ -276,6 +276,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-constraint-runs-with": "{group} runs on the same node as {other}.",
     "pcmk-constraint-prefers-apart": "{group} avoids the node of {other} if possible.",
     "pcmk-constraint-always-apart": "{group} never runs on the same node as {other}.",
+    "pcmk-constraint-nodes": "{group} runs only on {nodes}",
     "pcmk-constraint-other": "Constraint {id} applies to {names}.",
     "pcmk-fencing-level": "Fencing level {id} uses {device}.",
     "pcmk-template": "{name} inherits its agent or parameters from elsewhere in the configuration. Edit it with "

@@ -17,6 +17,7 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-validating": "Validating on all nodes...",
     "tui-wizard-name-used": "Another group is named {name}.",
     "tui-wizard-name-bad": "Start with a letter, and use up to 32 letters, digits, dots, dashes and underscores.",
+    "tui-wizard-unknown-node": "No node is named {name}.",
     "tui-wizard-unknown-group": "No other group is named {name}.",
     "tui-wizard-separator": "The wizard cannot store a value that contains ::NAME=. Use hbctl resource edit.",
     # Search

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.constraint import LOCATION_KINDS
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib import roles
+from hbcore.pacemaker.cib import node_limits, roles
 from hbcore.pacemaker.cib.attributes import parse_score
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX
 from hbcore.pacemaker.cib.ids import REFERENCE_TAGS
@@ -209,8 +209,12 @@ def describe_constraints(cib: Element) -> dict[str, list[str]]:
     devices.
     """
     descriptions: dict[str, list[str]] = {}
+    limits = {location.get("id"): nodes for location, nodes in node_limits.iter_limits(cib)}
     for constraint in list_constraints(cib):
-        descriptions.setdefault(constraint.group, []).append(_describe(constraint))
+        text = _describe(constraint)
+        if nodes := limits.get(constraint.id):
+            text = format_message("pcmk-constraint-nodes", group=constraint.group, nodes=", ".join(nodes))
+        descriptions.setdefault(constraint.group, []).append(text)
     for level in cib.iterfind("configuration/fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             descriptions.setdefault(device, []).append(

@@ -25,7 +25,7 @@ def build_limit(group: str, nodes: Sequence[str]) -> Element:
 
 def map_limits(cib: Element) -> dict[str, list[str]]:
     """Return the nodes of each group that is limited."""
-    return {location.get("rsc", ""): nodes for location, nodes in _iter_limits(cib)}
+    return {location.get("rsc", ""): nodes for location, nodes in iter_limits(cib)}
 
 
 def read_nodes(cib: Element, group: str) -> list[str]:
@@ -38,7 +38,7 @@ def write_nodes(cib: Element, group: str, nodes: Sequence[str]) -> None:
     if set(nodes) == set(read_nodes(cib, group)):
         return
     (section,) = cib.iterfind("configuration/constraints")
-    for location, _ in list(_iter_limits(cib)):
+    for location, _ in list(iter_limits(cib)):
         if location.get("rsc") == group:
             section.remove(location)
     if nodes:
@@ -47,12 +47,12 @@ def write_nodes(cib: Element, group: str, nodes: Sequence[str]) -> None:
 
 def list_excluded_resources(cib: Element, node: str) -> set[str]:
     """Return the IDs of the primitives that a limit keeps Pacemaker from probing on `node`."""
-    limited = {location.get("rsc") for location, nodes in _iter_limits(cib) if node not in nodes}
+    limited = {location.get("rsc") for location, nodes in iter_limits(cib) if node not in nodes}
     items = (item for item in cib.iterfind("configuration/resources//*[@id]") if item.get("id") in limited)
     return {primitive.get("id", "") for item in items for primitive in item.iter("primitive")}
 
 
-def _iter_limits(cib: Element) -> Iterator[tuple[Element, list[str]]]:
+def iter_limits(cib: Element) -> Iterator[tuple[Element, list[str]]]:
     """Yield each constraint that has the form of `build_limit`, with its nodes."""
     for location in cib.iterfind(LIMITS_PATH):
         if len(location) != 1 or location.get("role"):

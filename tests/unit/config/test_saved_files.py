@@ -215,7 +215,7 @@ FIELD_VALUES = {
 def list_wizard_fields() -> dict[str, FormField]:
     specs = ("192.0.2.1", "Filesystem::/dev/a::/a", "drbddisk::r0", "ocf:heartbeat:apache::config=x", "httpd")
     resources = [*map(parse_spec, specs), WizardResource("balancer")]
-    found = fields.build_basics_fields(GroupDraft(), ["node1"], [], requires_node=False)
+    found = fields.build_basics_fields(GroupDraft(), ["node1"], [], requires_node=False, can_limit=True)
     for resource in resources:
         found += fields.build_resource_fields(resource, ResourceCatalog(["node1"]), has_checks=True)
     return {field.key: field for field in found}

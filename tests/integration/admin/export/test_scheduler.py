@@ -80,6 +80,7 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
         2,
     ),
     "witness": (SAME_NODE, fenced(3, f"{A}: {{name: mysql}}") + "witness: [node2]", 3),
+    "limited": (THREE_GROUPS, fenced(3, f"{A}: {{nodes: [node1, node3]}}, {B}: {{nodes: [node2, node3]}}"), 3),
     "unfenced-witness": (f"node1 {A}/24 httpd", "witness: [node2]", 3),
     "quorum-device": (SAME_NODE, fenced(2) + "witness: [node3]", 3),
     "majority-of-two": (f"node1 {A}/24 httpd", "quorum: majority", 2),

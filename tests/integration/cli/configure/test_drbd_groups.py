@@ -51,7 +51,16 @@ def test_stale_data_is_set_and_reset(directory: Path) -> None:
         assert load(directory).groups[0].stale_data is value
 
 
-def test_third_node_can_be_added_only_as_a_witness(directory: Path) -> None:
+def test_third_server_can_be_added_once_the_group_is_limited(directory: Path) -> None:
+    for line in ("group edit db --nodes node1,node2", "node add node3 --no-copy --local"):
+        code, result = hbctl(directory, line)
+        assert code == 0, result
+    assert (load(directory).groups[0].prefer, load(directory).groups[0].excluded) == (("node1", "node2"), ("node3",))
+    code, result = hbctl(directory, "node remove node2 --local")
+    assert (code, result["error"]["code"]) == (1, "node-remove-limited")
+
+
+def test_third_node_of_an_unlimited_group_must_be_a_witness(directory: Path) -> None:
     code, result = hbctl(directory, "node add node3 --no-copy --local")
     assert code == 1 and "drbddisk-node-count" in json.dumps(result), result
     assert load(directory).nodes == ("node1", "node2")

@@ -75,7 +75,7 @@ def open_pages(config: GroupConfigInfo, *, has_checks: bool = True) -> GroupDraf
         form = Form(page_fields, {key: value for key, value in stored.items() if value})
         stored |= fields.find_edits(stored, form.values)
 
-    visit(fields.build_basics_fields(draft, ["node1"], [], requires_node=has_checks), draft.options)
+    visit(fields.build_basics_fields(draft, ["node1"], [], requires_node=has_checks, can_limit=True), draft.options)
     visit(fields.build_policy_fields(draft, [], lambda option: has_checks), draft.options)
     for resource in draft.resources:
         visit(fields.build_resource_fields(resource, ResourceCatalog([]), has_checks=has_checks), resource.values)
