@@ -37,7 +37,6 @@ from hbcore.model.config import ClusterConfig, Media
 
 # The warnings that leave the new node unable to fence, or to start a resource.
 PROTECTION_WARNINGS = ("secret-file-unusable", "fencing-missing")
-
 MISSING_AGENT_CODES = ("script-missing", "unit-missing", "agent-missing")
 
 
@@ -83,9 +82,8 @@ def plan_new_node(
     found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
     findings = [*_list_refusals(change), *(f for f in findings if f.code != "node-not-fenced")]  # see `_verify`
-    if isinstance(request, AddNode) and any(map(_lacks_agent, findings)):
-        nodes = ",".join(parse_draft(member.files).resource_nodes)
-        findings.append(DoctorFinding(host.node, "note", "dr-limit-groups", "", {"nodes": nodes}))
+    if isinstance(request, AddNode):
+        findings = [_advise_limit(finding, parse_draft(member.files)) for finding in findings]
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
@@ -112,8 +110,11 @@ def plan_new_node(
     )
 
 
-def _lacks_agent(finding: DoctorFinding) -> bool:
-    return finding.severity == "error" and finding.code.startswith(MISSING_AGENT_CODES)
+def _advise_limit(finding: DoctorFinding, config: ClusterConfig) -> DoctorFinding:
+    """Return the finding with the alternative to installing an agent, if it says that the new server lacks one."""
+    if finding.severity != "error" or not finding.code.startswith(MISSING_AGENT_CODES):
+        return finding
+    return replace(finding, fix="fix-limit-group", args={"nodes": ",".join(config.resource_nodes)})
 
 
 def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]:

@@ -54,8 +54,7 @@ MESSAGES: dict[str, str] = {
     "dr-unknown-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
     "dr-standby-ran": "last ran here with the present resources: {groups}",
     "dr-standby-untested": "untested, because no start with the present resources is on record here: {groups}",
-    "dr-limit-groups": "if this server is not meant to run a group, it needs none of its software: run "
-    "`hbctl group edit GROUP --nodes {nodes}` first",
+    "fix-limit-group": "install it, or keep its group off this server with `hbctl group edit GROUP --nodes {nodes}`",
     "dr-standby-unknown": "not checked: when its groups last ran, because it does not answer or has another "
     "configuration",
     "fix-standby-test": "run `hbctl group test {group}`, which moves the group to each node and back",

@@ -194,6 +194,29 @@ def test_witness_votes_and_keeps_its_own_services(admin: Workstation) -> None:
 
 
 @pytest.mark.slow
+def test_server_without_the_software_is_added_once_the_group_is_limited(admin: Workstation) -> None:
+    _, _, node3 = admin.add_server(), admin.add_server(), admin.add_server()
+    admin.run(*SETUP, "--yes")
+    edit, add = ("group", "edit", "apache2", "--host", "node1", "--yes"), ("node", "add", "node3", "--host", "node1")
+    admin.run(*edit, "--exclusive", "true")
+    unit = "/usr/lib/systemd/system/apache2.service"
+    node3.run(f"systemctl disable --now apache2; mv {unit} /root/unit; mv /etc/init.d/apache2 /root/script")
+    node3.run("systemctl daemon-reload")
+    assert "--nodes node1,node2" in json.dumps(admin.run_json(*add, "--yes", code=1))
+    admin.run(*edit, "--nodes", "node1,node2")
+    assert admin.run_json(*add, "--yes")["joined"] and admin.network.fetch_page() == "node1"
+
+    states = "systemctl is-enabled apache2; systemctl is-active apache2"
+    node3.run(f"mv /root/unit {unit}; mv /root/script /etc/init.d/apache2; systemctl daemon-reload")
+    node3.run("systemctl enable --now apache2")  # it is this server's own, so no gate refuses it
+    assert node3.run(states).split() == ["enabled", "active"]
+    admin.run(*edit, "--nodes", "")
+    until(lambda: any(node3.path("/etc/systemd/system/apache2.service.d").glob("*")))
+    assert node3.run(states, check=False).split() == ["disabled", "inactive"]
+    assert admin.network.fetch_page() == "node1"
+
+
+@pytest.mark.slow
 def test_unit_that_is_replaced_with_its_init_script_returns_to_systemd(admin: Workstation) -> None:
     """The script calls systemctl, which would wait for hbcored to exit if the unit were still ordered before it."""
     node1, _ = admin.add_server(), admin.add_server()

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.needs("crm_mon", "crm_simulate"), pytest.mark.slow]
 @pytest.fixture
 def c(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FileCluster:
     cluster = FileCluster(tmp_path, monkeypatch)
-    cluster.change("group add ocf:heartbeat:Dummy --name app --nodes node2,node3 --prefer node3")
+    cluster.change("group add ocf:heartbeat:Dummy ocf:pacemaker:Dummy --name app --nodes node2,node3 --prefer node3")
     return cluster
 
 

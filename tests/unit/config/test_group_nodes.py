@@ -19,7 +19,9 @@ DB, WEB = "10.0.0.100", "10.0.0.101"
 DISK = "Filesystem::/dev/sdb::/srv::ext4"
 
 
-def build_texts(db: str, web: str = "", *, nodes: str = "a b c", resources: str = DISK, top: str = "") -> dict[str, str]:
+def build_texts(
+    db: str, web: str = "", *, nodes: str = "a b c", resources: str = DISK, top: str = ""
+) -> dict[str, str]:
     return {
         "ha.cf": f"node {nodes}\nbcast eth0\n",
         "haresources": f"a {DB} {resources}\nb {WEB}\n",
@@ -62,7 +64,9 @@ def test_only_the_listed_nodes_have_duties() -> None:
 
 
 def test_list_of_all_servers_changes_nothing() -> None:
-    assert parse_draft(encode(build_texts("nodes: [c, b, a]"))).digest() == parse_draft(encode(build_texts(""))).digest()
+    assert (
+        parse_draft(encode(build_texts("nodes: [c, b, a]"))).digest() == parse_draft(encode(build_texts(""))).digest()
+    )
 
 
 @pytest.mark.parametrize(
