@@ -479,9 +479,10 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
     With two nodes, the probe waits until the peer is heard and holds the group, because a node without votes could
     otherwise adopt the resources. A group that an operator has stopped need not wait, and no start will take its
     address over, so even its owner removes the address. An LVS director group is never probed for this reason,
-    because its real servers have the same addresses by design.
+    because its real servers have the same addresses by design. Nor is a group whose probes are postponed, because the
+    address may still belong to the group that it is taken from.
     """
-    if group.definition.is_director or not group.lifecycle.stopped:
+    if group.definition.is_director or not group.lifecycle.stopped or group.lifecycle.has_unprobed:
         group.stray_address = False
     elif group.phase is GroupPhase.IDLE and not (group.is_owner and state.is_enabled(group.name)):
         is_held_by_others = not group.is_owner and (

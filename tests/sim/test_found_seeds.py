@@ -30,6 +30,7 @@ SEEDS = {
     "a node that is shutting down does not accept a release": ("stepwise", 450380),
     "an owner loses its ping node after its peer has left": ("degraded", 770),
     "a stray copy is started again just after its stop": ("lifecycle", 240162),
+    "a new group sees an address that its former group has yet to stop": ("limited", 59),
 }
 
 
