@@ -63,6 +63,11 @@ class RollProgress(Struct, frozen=True):
         return self.state in ("done", "abandoned")
 
     @property
+    def is_under_way(self) -> bool:
+        """True until the roll has ended or stopped, and every node has finished its step."""
+        return self.state == "running" or self.is_active
+
+    @property
     def current_node(self) -> str:
         """The node whose turn it is, or "" if all are done."""
         return next((node.turn.node for node in self.nodes if node.step != "done"), "")

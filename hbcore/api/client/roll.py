@@ -146,6 +146,7 @@ class RollSession:
             may_log_in: As in `connect`.
         """
         self.progress: RollProgress | None = None
+        self._followed_id = ""  # of a roll that is under way; a node that skips it still reports an earlier one
         self.names = status.display_names
         self._cluster_name = status.display_name
         self._on_log = on_log
@@ -174,7 +175,7 @@ class RollSession:
     @property
     def has_answer(self) -> bool:
         """True if a node answers. Otherwise `progress` is out of date."""
-        return any(link.report is not None for link in self._links.values())
+        return bool(self._collect_reports())
 
     async def refresh(self, *, is_thorough: bool = False) -> None:
         """Update `progress`. Unless `is_thorough`, a node that is slow to answer is not waited for."""
@@ -188,10 +189,16 @@ class RollSession:
             if (link.poll is None or link.poll.done()) and time.monotonic() - link.asked_at >= interval_s:
                 link.poll = asyncio.create_task(self._poll(node, link))
         await self._await_polls(None if is_thorough else POLL_INTERVAL_S)
-        if self.has_answer:
-            reports = {node: link.report for node, link in self._links.items() if link.report is not None}
+        if reports := self._collect_reports():
             errors = {node: error.message for node, error in self.errors.items()}
-            self.progress = summarize_roll(reports, errors, self.names)
+            self.progress = progress = summarize_roll(reports, errors, self.names)
+            self._followed_id = progress.record.id if progress is not None and progress.is_under_way else ""
+
+    def _collect_reports(self) -> dict[str, RollReport]:
+        """Return the reports of the nodes that answer. While a roll is followed, only its own nodes count."""
+        reports = {node: link.report for node, link in self._links.items() if link.report is not None}
+        own = {node: item for node, item in reports.items() if item.record and item.record.id == self._followed_id}
+        return own if own or (self._followed_id and self.errors) else reports
 
     async def _await_polls(self, timeout_s: float | None) -> None:
         if polls := [link.poll for link in self._links.values() if link.poll is not None]:
@@ -231,15 +238,17 @@ class RollSession:
     # -- Changes -------------------------------------------------------------------------------------------------------
 
     async def fetch_plan(self, options: RollOptions) -> RollPlan:
-        """Return the plan from a node that answers. Raises ControlError if the roll is refused."""
+        """Return the plan from a node that answers. Raises ControlError if the roll is refused.
+
+        That node only resolves the names in the options. It must not be able to choose what the others run as root.
+        """
         node = min(self._links, key=lambda node: (self._links[node].error is not None, node != self._entry_node))
-        return await (await self._links[node].get_client()).query(PreviewRoll(options=options))
+        plan = await (await self._links[node].get_client()).query(PreviewRoll(options=options))
+        return replace(plan, options=replace(options, skip=plan.options.skip, place=plan.options.place))
 
     async def plan_start(self, options: RollOptions) -> RollChange:
         """Preview a new roll, which every node must accept. Raises ControlError if it is refused."""
-        earlier = await self.require_progress()
-        if earlier is not None and not earlier.is_over:
-            raise ControlError("roll-in-progress", node=earlier.current_node or earlier.record.node)
+        earlier = await self._require_no_roll()
         plan = await self.fetch_plan(options)
         roll_id = generate_job_id()
         replaces = earlier.record.id if earlier is not None else ""
@@ -249,9 +258,12 @@ class RollSession:
         async def apply(reason: str) -> None:
             if _get_essence(await self.fetch_plan(options)) != _get_essence(plan):
                 raise ControlError("state-changed")
+            await self._require_no_roll()  # one with other nodes may have begun since the preview
+            self._followed_id = roll_id
             try:
                 await self._apply(requests, drafts, reason)
             except ControlError:  # the first turn cannot have begun, so this only frees the nodes that have joined
+                self._followed_id = ""
                 await self._call_all(plan.order, partial(self._try_abandon, roll_id))
                 raise
 
@@ -278,6 +290,13 @@ class RollSession:
         steps = [make_message("roll-abandon-step"), *progress.leftovers]
         preview = DraftResult(command=request.format_command(), steps=steps)
         return RollChange(preview, partial(self._apply, requests, await self._draft(requests)), progress.record.plan)
+
+    async def _require_no_roll(self) -> RollProgress | None:
+        """Return the last roll, if any. Raises ControlError if it is unfinished."""
+        earlier = await self.require_progress()
+        if earlier is not None and not earlier.is_over:
+            raise ControlError("roll-in-progress", node=earlier.current_node or earlier.record.node)
+        return earlier
 
     async def _require_unfinished(self) -> RollProgress:
         progress = await self.require_progress()

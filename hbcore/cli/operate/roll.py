@@ -65,7 +65,7 @@ def roll(
             if follow:
                 return follower.attach()
             if abandon:
-                return follower.review(runner.run(follower.session.plan_abandon()))
+                return follower.review(runner.run(follower.session.plan_abandon()), is_abandoning=True)
             return follower.review(
                 runner.run(follower.session.plan_resume() if resume else follower.session.plan_start(options))
             )
@@ -109,11 +109,11 @@ class _Follower:
             may_log_in=prompt is not None,
         )
 
-    def review(self, change: RollChange) -> int:
+    def review(self, change: RollChange, *, is_abandoning: bool = False) -> int:
         def apply(on_progress: ProgressCallback) -> ApplyResult:
             self._entries.clear()  # those of an earlier roll or attempt
             self._runner.run(change.apply(self._invocation.reason))
-            return self._follow()
+            return self._follow(is_abandoning=is_abandoning)
 
         return review_plan(self._invocation, ChangePlan(change.preview, apply))
 
@@ -135,7 +135,7 @@ class _Follower:
                 print_notice(f"{self._invocation.tool}: {result.refusal.text}")
         return EXIT_FAILURE if result.refusal else EXIT_OK
 
-    def _follow(self) -> ApplyResult:
+    def _follow(self, *, is_abandoning: bool = False) -> ApplyResult:
         try:
             progress = self._runner.run(self._print_until_idle())
         except KeyboardInterrupt:
@@ -143,7 +143,9 @@ class _Follower:
             raise
         nodes = [{"node": node.turn.node, "step": node.step} for node in progress.nodes]
         failure = make_message("roll-stopped", reason=progress.failure.coded) if progress.failure else None
-        messages = [] if progress.state == "stopped" else [describe_outcome(progress)]
+        if progress.state == "abandoned" and not is_abandoning:  # a script must not go on as if all nodes were done
+            failure = describe_outcome(progress)
+        messages = [] if failure else [describe_outcome(progress)]
         return ApplyResult(
             changed=True,
             refusal=failure,
@@ -158,7 +160,7 @@ class _Follower:
             progress = self.session.progress
             if progress is None:
                 raise ControlError("roll-never")
-            if not self._invocation.wait or (progress.state != "running" and not progress.is_active):
+            if not self._invocation.wait or not progress.is_under_way:
                 return progress
             await asyncio.sleep(POLL_INTERVAL_S)
             await self.session.refresh()

@@ -6,7 +6,8 @@ HELP = {
     "help-cluster-roll": "Patch and reboot the nodes, one at a time. Each node enters standby, runs the command, "
     "reboots, passes its checks and gets its groups back. The nodes carry on by themselves if the terminal closes, and "
     "stop at the first failure. It needs root on every node.",
-    "example-cluster-roll": "hbctl cluster roll --run 'apt-get update && apt-get -y upgrade' --reboot\n"
+    "example-cluster-roll": "hbctl cluster roll --run 'apt-get -y -o DPkg::Options::=--force-confold upgrade' "
+    "--reboot\n"
     "hbctl cluster roll --reboot --dry-run\nhbctl cluster roll --follow",
     "help-roll-run": "run this with /bin/sh on each node, as root and without input",
     "help-roll-reboot": "reboot each node, after the command",

@@ -1,0 +1,65 @@
+"""What the client of a roll believes of the nodes' answers."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hbcore.api.client.roll import RollSession
+from hbcore.api.client.target import parse_socket
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.roll import PreviewRoll, RollOptions, RollPlan, RollRecord, RollReport, RollTurn
+from tests.support.api.memory_backend import sample_status
+
+REBOOT = RollOptions(reboot=True)
+
+
+class Node:
+    """A connection whose node reports `record`, and plans another command than it is asked for."""
+
+    is_connected = True
+
+    def __init__(self) -> None:
+        self.record: RollRecord | None = None
+        self.is_up = True
+
+    async def get_client(self) -> Node:
+        if not self.is_up:
+            raise ControlError("no-response", target="node", seconds=1)
+        return self
+
+    async def query(self, request: Any) -> Any:
+        if isinstance(request, PreviewRoll):
+            return RollPlan(cluster="shop", options=RollOptions(run=b"id", stop_manual=True))
+        return RollReport(record=self.record, is_active=self.record is not None and not self.record.is_over)
+
+
+def open_session() -> tuple[RollSession, dict[str, Node]]:
+    status = sample_status()
+    entries = {node.name: parse_socket(f"/nonexistent/{node.name}") for node in status.nodes}
+    session = RollSession(status, entries, lambda *_: None, tool="hbctl")
+    nodes = {name: Node() for name in entries}
+    for name, node in nodes.items():
+        vars(session._links[name])["get_client"] = node.get_client
+    return session, nodes
+
+
+async def test_planning_node_cannot_change_what_is_run() -> None:
+    session, _ = open_session()
+    assert (await session.fetch_plan(REBOOT)).options == REBOOT
+
+
+async def test_earlier_roll_of_a_skipped_node_does_not_stand_for_one_whose_node_reboots() -> None:
+    session, nodes = open_session()
+    first, second, *_ = nodes
+
+    def build_record(roll_id: str, node: str, turns_done: int) -> RollRecord:
+        plan = RollPlan(cluster="shop", options=REBOOT, turns=[RollTurn(node=node)])
+        return RollRecord(id=roll_id, node=node, plan=plan, turns_done=turns_done)
+
+    nodes[first].record = build_record("new", first, 0)
+    nodes[second].record = build_record("old", second, 1)
+    await session.refresh(is_thorough=True)
+    nodes[first].is_up = False
+    await session.refresh(is_thorough=True)
+    assert session.progress is not None and not session.has_answer
+    assert (session.progress.record.id, session.progress.state) == ("new", "running")
