@@ -12,6 +12,7 @@ import ipaddress
 import os
 import re
 import socket
+import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -47,7 +48,7 @@ async def find_checked_unit(check: CheckDef, group: GroupDef, groups: Sequence[G
     host, port = _find_endpoint(check)
     if not port or not _is_local(host):
         return ""
-    if (listener := await asyncio.to_thread(_find_listener, port)) is not None:
+    if (listener := await asyncio.to_thread(_find_listener, host, port)) is not None:
         return listener
     if any(resource.is_service for resource in group.resources):
         return ""  # the check is probably about the group's own service, which does not run here
@@ -95,13 +96,24 @@ def _is_local(host: str) -> bool:
         return False
 
 
-def _find_listener(port: int) -> str | None:
+def _accepts(bound: str, host: str) -> bool:
+    """True if a socket gets what is sent to `host`. `bound` is its address as in /proc/net/tcp, in 32-bit words."""
+    words = (int(bound[start : start + 8], 16).to_bytes(4, sys.byteorder) for start in range(0, len(bound), 8))
+    address = ipaddress.ip_address(b"".join(words))
+    try:
+        return address.is_unspecified or ipaddress.ip_address(host) in (address, getattr(address, "ipv4_mapped", None))
+    except ValueError:  # a name; systemd-resolved has 127.0.0.53 beside a DNS server
+        return host != "localhost" or str(address) in ("127.0.0.1", "::1")
+
+
+def _find_listener(host: str, port: int) -> str | None:
     """Return the unit of a process that listens on a port, "" if it has none, or None if there is no such process."""
     sockets = set()
     for table, state in _LISTENING_STATES.items():
         with contextlib.suppress(OSError), open(f"/proc/net/{table}", encoding="ascii") as rows:
             for fields in map(str.split, rows):
-                if fields[3] == state and fields[1].endswith(f":{port:04X}"):
+                bound, _, bound_port = fields[1].partition(":")
+                if fields[3] == state and bound_port == f"{port:04X}" and _accepts(bound, host):
                     sockets.add(f"socket:[{fields[9]}]")
                 elif state == "0A" and fields[3] not in (state, "st"):
                     break  # the kernel lists the listeners first, and a proxy may have a million connections

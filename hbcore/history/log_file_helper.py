@@ -59,9 +59,9 @@ class _LogFile:
         info = os.fstat(self._fd)
         if not stat.S_ISREG(info.st_mode):
             raise OSError(errno.EINVAL, "it is not a regular file")
-        # Whoever has made a hard link could remove it after the open, so the name must still lead to this file.
-        named = os.stat(path)
-        if named.st_nlink != 1 or not os.path.samestat(info, named):
+        # Whoever has made a hard link could remove it after the open, and put something else in its place. The
+        # kernel marks the name that was opened for good once it is removed (proc_pid_fd(5)), so that is read second.
+        if info.st_nlink != 1 or os.readlink(f"/proc/self/fd/{self._fd}").endswith(" (deleted)"):
             raise OSError(errno.EMLINK, "it has a hard link, and so may be another user's file")
         self.size, self.modified_at = info.st_size, info.st_mtime
 

@@ -21,7 +21,7 @@ POLL_INTERVAL_S = 15.0
 RETRY_INTERVAL_S = 30.0
 
 Targets = tuple[str, ...]
-_Identity = tuple[str, str, frozenset[str]]
+_Identity = tuple[str, str, frozenset[tuple[str, int]]]
 
 
 class _Verdict(Struct, frozen=True):
@@ -32,7 +32,8 @@ class _Verdict(Struct, frozen=True):
 
 
 def _identify(status: ClusterStatus) -> _Identity:
-    return status.cluster, status.label, frozenset(node.name for node in status.nodes)
+    """Two sites may have the same names throughout, but their daemons have not started in the same seconds."""
+    return status.cluster, status.label, frozenset((node.name, node.incarnation) for node in status.nodes)
 
 
 class OtherClusters:

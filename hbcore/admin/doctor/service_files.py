@@ -29,6 +29,7 @@ TIMEOUT_S = 15.0
 MAX_FILES = 2000  # below one path of a profile; a proxy may have a certificate for each of its sites
 MAX_FILE_BYTES = 16 << 20
 MAX_DEPTH = 6  # also ends a loop of links to directories
+_HIDDEN = re.compile(r"\..*", re.DOTALL)
 # What editors and package managers leave behind, and hidden files.
 _LEFTOVER = re.compile(r"\..*|#.*#|.*(~|\.(bak|old|orig|save|dpkg-\w+|ucf-\w+|rpm(new|save|orig)))", re.DOTALL)
 
@@ -83,7 +84,7 @@ class _Reader:
             fd = open_path(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)  # a FIFO must not block
             try:
                 mode = os.fstat(fd).st_mode
-                names = _list_names(fd) if stat.S_ISDIR(mode) else []
+                names = _list_names(fd, path) if stat.S_ISDIR(mode) else []
                 content = _read_content(fd) if stat.S_ISREG(mode) else None
             finally:
                 os.close(fd)
@@ -124,9 +125,11 @@ class _Reader:
         return ServiceFile(service=self._service, path=text, state=state, digest=digest)
 
 
-def _list_names(fd: int) -> list[str]:
+def _list_names(fd: int, path: Path) -> list[str]:
+    # Debian's nginx includes `sites-enabled/*`, and so loads leftovers too.
+    ignored = _HIDDEN if path.match("nginx/sites-enabled") else _LEFTOVER
     with os.scandir(fd) as entries:
-        names = (entry.name for entry in entries if not _LEFTOVER.fullmatch(entry.name))
+        names = (entry.name for entry in entries if not ignored.fullmatch(entry.name))
         return sorted(itertools.islice(names, MAX_FILES + 1))
 
 

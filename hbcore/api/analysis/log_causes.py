@@ -133,11 +133,13 @@ def _is_recovery(event: ClusterEvent, group: GroupStatus, resource: str) -> bool
     return event.subject == group.name and event.code == ("group-started" if resource else "check-passed")
 
 
+# Whoever sends a request chooses its text, and must not be able to choose the cause. These lines repeat a request. In
+# others, that text is quoted, and may contain quotation marks itself.
+_REQUEST_PHRASES = (' http/1.0"', ' http/1.1"', ' http/2.0"', ' http/3.0"', "statement:  ", "context:  ", "query:  ")
+_QUOTED = re.compile(r'".*"')
 # The first row that matches decides. Plain substrings in lower case are many times faster than a regular expression.
 # fmt: off
 _RANKS = (
-    # Whoever sends a request chooses its text, and must not be able to choose the cause.
-    (Rank.NONE, ('"get ', '"post ', '"head ', '"put ', "statement:  ", "context:  ", "query:  ")),
     (Rank.EXHAUSTION, ("no space left", "disk full", "disk is full", "quota exceeded", "read-only file system",
                        "input/output error", "out of memory", "cannot allocate memory", "oom killer", "oom-kill",
                        "too many open files")),
@@ -162,7 +164,10 @@ _ERROR_WORD = re.compile(
 
 def rank_line(source: str, text: str) -> Rank:
     """Return how much a line that `source` has written would say about a failure."""
-    lowered = text.lower()
+    lowered = "".join(text.lower().partition(", client: ")[:2])  # nginx appends the request to its own errors
+    if any(phrase in lowered for phrase in _REQUEST_PHRASES):
+        return Rank.NONE
+    lowered = _QUOTED.sub('""', lowered)
     for rank, phrases in _RANKS:
         for phrase in phrases:
             if phrase in lowered:

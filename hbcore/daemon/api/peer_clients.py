@@ -52,7 +52,7 @@ STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logg
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
 CLOCK_INTERVAL_S = 1.0  # the shortest time between two comparisons of the clocks
-JOURNAL_TIMEOUT_S = 6.0  # longer than the peer waits for journalctl
+JOURNAL_TIMEOUT_S = 12.0  # longer than the peer waits for systemctl and two calls of journalctl
 STATUS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
 # Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
 # because dozens of nodes may be down for a long time.

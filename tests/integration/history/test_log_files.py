@@ -139,6 +139,24 @@ def test_hard_link_is_refused_also_as_the_rotated_file(log: Path, tmp_path: Path
     assert list_texts(read(log)) == ["line 1"]
 
 
+def test_hard_link_that_is_replaced_after_the_open_is_refused(
+    log: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "shadow").write_text("secret\n")
+    os.link(tmp_path / "shadow", log)
+    fstat = os.fstat
+
+    def replace_first(fd: int) -> os.stat_result:
+        if os.readlink(f"/proc/self/fd/{fd}") == str(log):
+            log.unlink()
+            log.symlink_to(tmp_path / "shadow")
+        return fstat(fd)
+
+    monkeypatch.setattr(os, "fstat", replace_first)
+    part = read(log)
+    assert log.is_symlink() and part["lines"] == [] and "hard link" in part["error"]
+
+
 @needs_root
 @pytest.mark.parametrize("link", ["error.log", "."])
 def test_symbolic_link_is_followed_only_if_no_other_user_controls_it(tmp_path: Path, link: str) -> None:

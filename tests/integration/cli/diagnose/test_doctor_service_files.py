@@ -97,6 +97,15 @@ async def test_node_that_departs_from_the_majority_is_named_for_each_file(hosts:
     assert {finding.severity for finding in await diagnose(hosts)} == {"warning"}
 
 
+async def test_backup_that_nginx_would_load_is_a_difference(hosts: list[Host]) -> None:
+    set_known(hosts, replace(HAPROXY, name="nginx"))
+    for host in hosts:
+        host.write("etc/nginx/sites-enabled/default", "")
+    for name in ("nginx.conf.bak", "sites-enabled/.default.swp", "sites-enabled/default.bak"):
+        hosts[1].write(f"etc/nginx/{name}", "")
+    assert await compare(hosts) == [("node2", "extra", "/etc/nginx/sites-enabled/default.bak")]
+
+
 async def test_pair_is_compared_with_the_node_that_runs_the_group(hosts: list[Host]) -> None:
     hosts[1].write(CONFIG, "edited")
     hosts[1].groups = ["proxy"]

@@ -27,6 +27,9 @@ LOGS = {
         95 [9] app@app ERROR:  syntax error at or near "selct" at character 1
         96 *[436] PANIC:  could not write to file "pg_wal/xlogtemp.436": No space left on device
         96 [432] LOG:  WAL writer process (PID 436) was terminated by signal 6: Aborted""",
+    "text of a client": """97 [9] x@x FATAL:  role "" out of memory "" does not exist
+        98 10.0.0.9 - corrupt [08/Jan/2027:12:24:38] "DELETE /corrupt HTTP/1.1" 405 0
+        99 *[crit] pwrite() "/x" failed (28: No space left on device), client: ::1, request: "POST /u HTTP/1.1" """,
     "port": """99 AH00558: apache2: Could not reliably determine the server's fully qualified domain name
         99 *(98)Address already in use: AH00072: make_sock: could not bind to address [::]:80
         99 Action 'start' failed.""",
