@@ -185,6 +185,8 @@ class Lab:
         node = self.get_node(name)
         credentials.restrict_witness(node.disk.config, node.machine.hostname)
         node.power_on((*software.BOOT_COMMAND, *command) if self.spec.demo else command or None)
+        if (node.disk.state / "roll.json").exists():  # on a real node, systemd starts this
+            node.container.start(python_argv("hbcore.admin.roll.worker"), node.environment, "/run/roll.err").close()
 
     def power_off(self, name: str) -> PowerOffTiming:
         node = self.get_node(name)

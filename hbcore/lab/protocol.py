@@ -89,6 +89,7 @@ Events have no id:
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import signal
 import sys
@@ -108,6 +109,8 @@ from hbcore.lab.probes.client import gap_to_json
 from hbcore.messages.coded_text import coded, ref_of
 
 STATS_INTERVAL_S = 0.25
+STOP_TIMEOUT_S = 330  # as in hbcored.service
+RESTART_S = 2.0  # how long a node that reboots is off
 DEMO_ECHO_INTERVAL_S = 0.05  # saves CPU time; the TUI shows only the outages of the web page
 # Successive evaluations overlap by this much, because a gap or a conflict may span both. A longer gap is still reported
 # whole.
@@ -337,6 +340,11 @@ class LabServer:
         if action == "list":
             return " ".join(self.lab.nodes)
         node = self.lab.get_node(name)
+        if action == "restart":
+            task = asyncio.create_task(self._restart(name))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+            return "on"
         if action == "on" and self.lab.spec.demo and name not in self._fenced:
             return "on"  # the outlet has power, but the user has turned the machine off
         if action in ("on", "off") and node.is_on is not (action == "on"):
@@ -347,6 +355,19 @@ class LabServer:
         elif action not in ("on", "off", "status"):
             raise LabError("lab-bad-command", reason=action)
         return "on" if node.is_on else "off"
+
+    async def _restart(self, name: str) -> None:
+        """Reboot a node as its init system would: stop hbcored, and then power the node off and on."""
+        node = self.lab.get_node(name)
+        with contextlib.suppress(LabError):  # the user may switch it off or on meanwhile
+            node.signal_processes("pulse", signal.SIGTERM)
+            for _ in range(STOP_TIMEOUT_S):
+                await asyncio.sleep(1)
+                if not node.find_pids("pulse"):
+                    break
+            self._handle_pdu_request("off", name)
+            await asyncio.sleep(RESTART_S)
+            self._handle_pdu_request("on", name)
 
     def _emit_ready(self) -> None:
         lab = self.lab

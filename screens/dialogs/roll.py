@@ -104,7 +104,7 @@ class RollForm(FormDialog):
 
     def __init__(self, operation: RollOperation) -> None:
         progress = operation.session.progress
-        values = {"reboot": ""} if operation.model.live_source.transport == "demo" else {}
+        values = {}
         if progress is not None and (last := progress.record.plan.options).shown_command.encode() == last.run:
             values = {"command": last.shown_command, "reboot": ON if last.reboot else ""}
         super().__init__(format_message("roll-tui-start"), FIELDS, lambda values: operation.command, values=values)

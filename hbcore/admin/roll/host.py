@@ -20,6 +20,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.file_lock import is_locked
 from hbcore.host.services import LINK_DIR, has_systemd
 from hbcore.host.storage import atomic_file
+from hbcore.lab.fence_agent import call_pdu
 from hbcore.messages.coded_text import coded
 from hbcore.paths import LAB_MARKER, get_runtime_dir
 
@@ -51,7 +52,7 @@ def require_root() -> None:
 
 def require_reboot(node: str) -> None:
     """Raise ControlError unless this host can reboot, and start the worker afterward."""
-    if not _uses_systemd():
+    if not (has_systemd() or is_lab_node()):
         raise ControlError("roll-no-systemd", node=node)
 
 
@@ -107,9 +108,13 @@ def remove_unit() -> None:
 def reboot(node: str) -> None:
     """Ask systemd to stop all services and to reboot. Raises ControlError if it refuses."""
     require_reboot(node)
-    run_command("systemctl", "reboot")
+    if _uses_systemd():
+        run_command("systemctl", "reboot")
+    elif (reply := call_pdu("restart", node)) != "on":  # the lab shares this machine's kernel, so it does that itself
+        raise ControlError("service-command-failed", command="reboot", error=reply)
 
 
 def start_cluster_manager(*, is_pacemaker: bool) -> None:
     """Start the software that ran before the reboot. Many sites deliberately do not enable it at boot."""
-    run_command("systemctl", "start", "--no-block", PACEMAKER_UNIT if is_pacemaker else HBCORED_UNIT)
+    if _uses_systemd():
+        run_command("systemctl", "start", "--no-block", PACEMAKER_UNIT if is_pacemaker else HBCORED_UNIT)

@@ -1,8 +1,8 @@
 """The lab's power switch, which turns nodes on and off like a rack's power distribution unit (PDU).
 
-A request is one line over TCP: `ACTION NODE` (off, on, status) or `list`. The reply is "on", "off", the node names, or
-"failed: REASON". The switch is on the nodes' network, so a node that is cut off cannot use it. Its client is
-`hbcore.lab.fence_agent`.
+A request is one line over TCP: `ACTION NODE` (off, on, status, restart) or `list`. The reply is "on", "off", the node
+names, or "failed: REASON". The switch is on the nodes' network, so a node that is cut off cannot use it. Its client is
+`hbcore.lab.fence_agent`. `restart` stands in for `systemctl reboot` in a roll.
 """
 
 from __future__ import annotations

@@ -1,24 +1,32 @@
 """`hbctl cluster roll` on real daemons, judged by a database's write ledger.
 
-The lab's nodes cannot reboot themselves. `make installed ARGS=roll` tests that, with systemd and Pacemaker.
+The lab stands in for systemd when a node reboots. `make installed ARGS=roll` uses the real one, and Pacemaker.
 """
 
 from __future__ import annotations
 
 import json
 import shlex
+import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
+from screens.app import HbApp
+from screens.dialogs.roll import RollForm
+from screens.pages.roll import RollPage
 from tests.support.cluster.database import PAIR, PAIR_WITH_WITNESS, THREE_NODES, DatabaseCluster, Topology
 from tests.support.cluster.harness import VIP, RunResult
 from tests.support.cluster.queries import until
+from tests.support.tui.memory_cluster import FakeCluster, healthy_status
+from tests.support.tui.pilot import NARROW, TuiDriver, run_app
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
+TUI_TIMEOUT_S = 120.0
 TURNS = "/.storage/turns"  # all nodes share this directory
 RECORD_TURN = f"hostname >>{TURNS}"
 WAIT_FOR_RELEASE = f"{RECORD_TURN}; until [ -e /.storage/release ]; do sleep 0.2; done"
@@ -55,6 +63,17 @@ def roll(c: DatabaseCluster, *arguments: str, node: str = "node1") -> RunResult:
     return c.hbctl(node, "cluster", "roll", *arguments, timeout=400)
 
 
+def roll_from_outside(c: DatabaseCluster, *arguments: str) -> RunResult:
+    """Run hbctl where no reboot ends it, and give it node1's control socket."""
+    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "--socket", c.socket("node1"), "cluster", "roll", *arguments]
+    result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=600, check=False)
+    return RunResult(result.returncode, result.stdout, result.stderr)
+
+
+def read_incarnations(c: DatabaseCluster) -> dict[str, int]:
+    return {member["name"]: member["incarnation"] for member in c.status("node1")["nodes"]}
+
+
 def list_turns(c: DatabaseCluster, node: str = "node1") -> list[str]:
     return c.run(node, "cat", TURNS).out.split()
 
@@ -68,9 +87,13 @@ def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> No
     starts = len(c.starts())
     script = f"{RECORD_TURN}\nprintf '%s\\n' \"a\tb '$0' [red] password=hunter2\" | tee /var/log/typed"
 
-    result = roll(c, "--run", script, "--yes")
+    boots = read_incarnations(c)
+
+    result = roll_from_outside(c, "--run", script, "--reboot", "--yes")
 
     assert result.code == 0, result
+    assert all(number > boots[node] for node, number in read_incarnations(c).items())
+    assert not c.fence_count()
     assert list_turns(c) == ["node2", "node3", "node1"]
     assert c.starts()[starts:] == ["node2", "node1"]
     assert c.read_logs("typed", ["node2"]) == "a\tb '/bin/sh' [red] password=hunter2\n"
@@ -86,7 +109,6 @@ def test_nothing_runs_without_consent_or_when_the_roll_is_refused(c: DatabaseClu
         assert (result.code, text in result.err) == (code, True), result
 
     assert_refused("add --yes", "--run", RECORD_TURN)
-    assert_refused("does not run systemd", "--run", RECORD_TURN, "--reboot", "--yes")
     assert_refused("the command is empty", "--run", "", "--reboot", code=2)
     assert_refused("only one of", "--resume", "--reboot", code=2)
     assert_refused("no unfinished roll", "--resume", "--yes")
@@ -140,6 +162,36 @@ def test_of_two_simultaneous_rolls_at_most_one_runs(c: DatabaseCluster) -> None:
     winners = [node for node, result in results.items() if "complete" in result.out]
     assert len(winners) <= 1, results
     assert list_turns(c) == 3 * winners
+
+
+async def test_tui_starts_resumes_and_abandons_a_roll(c: DatabaseCluster) -> None:
+    async def confirm(name: str = "") -> None:
+        await tui.wait_for_preview()
+        await tui.press(*name, *(["enter"] if name else []), "y")
+        await tui.until(lambda: app.screen is app.dashboard, TUI_TIMEOUT_S)
+
+    app = HbApp([c.socket("node1")])
+    async with run_app(app, NARROW) as pilot:
+        tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(c.socket("node1")))  # the fake is not served
+        await tui.until(lambda: app.model.status is not None)
+        name = c.status("node1")["cluster"]
+        await tui.press("U")
+        await tui.shows("no group moves", "→ node2", seconds=TUI_TIMEOUT_S)
+        await tui.press("enter")
+        assert isinstance(app.screen, RollForm)
+        app.screen.form.set_values({"command": f"{RECORD_TURN}; echo [b]$((6*7)); false", "reboot": ""})
+        await tui.press("ctrl+r")
+        await confirm(name)
+        await tui.shows("[b]42", "failed on node2 with exit status 1", "Enter Resume", seconds=TUI_TIMEOUT_S)
+        await tui.until(lambda: (state := app.get_view(RollPage).progress) is not None and not state.is_active, 120)
+        await tui.press("enter")
+        await confirm(name)
+        await tui.until(lambda: len(list_turns(c)) == 2, TUI_TIMEOUT_S)
+        await tui.press("X")
+        await confirm()
+        await tui.shows("was abandoned", "hbctl online node2", seconds=TUI_TIMEOUT_S)
+        await tui.press("escape")
+    assert list_turns(c) == ["node2", "node2"]
 
 
 def test_placed_group_moves_once_to_a_node_that_is_done(c: DatabaseCluster) -> None:

@@ -78,6 +78,7 @@ TESTED_SEPARATELY = (
     "node fence",
     "fence confirm",
     "cluster migrate pacemaker",
+    "cluster roll",
 )
 # The arguments of the refused commands that need some.
 ARGUMENTS = {
@@ -172,11 +173,24 @@ def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
     assert locate() == before and "cli-prefer" not in c.run("node1", "cibadmin", "--query").out
 
 
+def test_roll_takes_the_groups_and_the_primary_back(c: Cluster) -> None:
+    """The lab has no SSH, so node2 is skipped. `make installed ARGS=roll` reboots all nodes of a cluster."""
+    plan = json.loads(succeed(c, "takeover node1 --json"))["plan"]
+    pins = status(c)["location_overrides"]
+    succeed(c, "cluster roll --skip node2 --run 'crm_mon --output-as=xml >/tmp/during-roll'")
+    during = parse_xml(c.run("node1", "cat", "/tmp/during-roll").out)
+    for mon, node in ((during, "node2"), (parse_xml(crm_mon(c)), "node1")):
+        assert locate_resource(mon, "website-httpd") == locate_resource(mon, "data-stateful", "Promoted") == [node]
+    assert status(c)["location_overrides"] == pins
+    succeed(c, f"undo {plan['undo_id']}")
+
+
 # -- The TUI -----------------------------------------------------------------------------------------------------------
 
 ROWS_PER_KIND = 2
 # test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
-# They only preview group.test and node.test, whose request is applied below.
+# They only preview group.test and node.test, whose request is applied below. The actions of a roll use
+# hbctl's session, and tests/cluster/cli/test_roll.py applies them.
 APPLIED_ACTIONS = {
     "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
     "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
@@ -184,7 +198,8 @@ APPLIED_ACTIONS = {
     "group.test", "group.standby", "group.ban", "group.promote", "group.add", "group.edit", "group.remove",
     "resource.disable", "resource.enable", "resource.remove", "fencing.fence", "setting.add", "setting.edit",
     "setting.reset", "alert.add", "alert.test", "alert.edit", "alert.remove", "constraint.add", "constraint.edit",
-    "constraint.remove", "override.clear", "ui.undo", "node.test",
+    "constraint.remove", "override.clear", "ui.undo", "node.test", "cluster.roll", "roll.start",
+    "roll.resume", "roll.abandon",
 }  # fmt: skip
 
 
