@@ -9,6 +9,7 @@ them as it applies the patch, which leaves no interval in which a concurrent cha
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
@@ -23,6 +24,7 @@ from hbcore.pacemaker.history import parse_int
 MAX_STATUS_RACES = 30
 _CONFIG_VERSION = ("admin_epoch", "epoch")
 _VERSION_QUERY = ("cibadmin", "--query", "--xpath", "/cib", "--no-children")
+_REFRESH_COMMAND = ("crm_attribute", "--type", "crm_config", "--name", "last-lrm-refresh", "--update")
 
 
 async def make_patch(before: Path, after: Path) -> str:
@@ -74,6 +76,18 @@ async def apply_patch(patch: str, cib: Path | None = None) -> Message | None:
         if result.exit_code != tools.EXIT_CIB_CHANGED:
             return tools.describe_refusal(result) if result.exit_code else None
     return make_message("state-changed")
+
+
+async def align_versions() -> None:
+    """Give the CIB the same `num_updates` on all nodes. Raises ControlError on failure.
+
+    A node that joins gets a copy of the CIB that can lack the latest status update, and then counts one less than the
+    others. Each node checks a patch by itself, so one would take effect on only some of them. A change of the
+    configuration that names no version resets the count everywhere, and this property exists only to be changed.
+    """
+    result = await tools.run(*_REFRESH_COMMAND, str(int(time.time())))
+    if result.exit_code:
+        raise ControlError.from_message(tools.describe_refusal(result))
 
 
 def _is_made_for(diff: Element, cib: Element) -> bool:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -12,19 +13,23 @@ from hbcore.api.client.public import ApiClient, connect
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.roll import GroupOrigin
 from hbcore.api.schema.actions import NAME_LEVEL, UNDO_VERB, Action, ActionPlan
+from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import join_sentences
 from hbcore.model.undo import Setting, SettingKind, StateChange
 
 REASON = "hbctl cluster roll"
-SETTLE_TIMEOUT_S = 3600.0  # the most that the API allows; a database may take long to stop
+SETTLE_TIMEOUT_S = 7500.0  # a database may take an hour to stop, and another to recover
+PROGRESS_INTERVAL_S = 10.0
 
 
 class LocalCluster:
     """A connection to this node's API, which is opened when it is needed. Every method may raise ControlError."""
 
-    def __init__(self, reason: str) -> None:
+    def __init__(self, reason: str, on_wait: Callable[[Message | None], object]) -> None:
+        """`on_wait` is told what a slow action is waiting for, and None at its end."""
+        self._on_wait = on_wait
         self._reason = f"{REASON}: {reason}" if reason else REASON
         self._stack = contextlib.AsyncExitStack()
         self._client: ApiClient | None = None
@@ -52,11 +57,16 @@ class LocalCluster:
         response = await client.execute_action(replace(action, reason=self._reason, max_level=NAME_LEVEL))
         if response.plan.refusal is not None:
             raise ControlError.from_message(response.plan.refusal)
-        if response.command_id:
-            result = await client.wait_settled(response.command_id, SETTLE_TIMEOUT_S)
-            if not result.ok:
+        deadline = time.monotonic() + SETTLE_TIMEOUT_S
+        while response.command_id:
+            result = await client.wait_settled(response.command_id, PROGRESS_INTERVAL_S)
+            if result.done or time.monotonic() > deadline:
+                self._on_wait(None)
+                if result.ok:
+                    return
                 reason = join_sentences(message.coded for message in result.messages)
                 raise ControlError("roll-action-failed", command=response.plan.command, reason=reason)
+            self._on_wait(next(iter(result.messages), None))
 
     async def take_back(self, changes: Sequence[StateChange]) -> None:
         """Move groups as an undo does, which leaves their pins and their failback as they are."""

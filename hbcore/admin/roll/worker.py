@@ -29,6 +29,7 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.time_format import format_duration
+from hbcore.pacemaker import patches
 
 POLL_INTERVAL_S = 1.0
 GRACE_S = 30.0  # a node that has just come online needs some heartbeats and checks before it is eligible
@@ -54,7 +55,7 @@ class RollWorker:
         self.options = record.plan.options
         self.order = record.plan.order
         self.turn = record.plan.turns[self.order.index(record.node)]
-        self.cluster = LocalCluster(record.reason)
+        self.cluster = LocalCluster(record.reason, self._report_wait)
 
     async def run(self, *, has_booted: bool) -> None:
         """Follow the roll to its end, or record why it has stopped."""
@@ -163,6 +164,7 @@ class RollWorker:
             except ControlError as error:
                 obstacle = error.message
             if obstacle is None:
+                self._report_wait(None)
                 return
             now = time.monotonic()
             if obstacle.code == readiness.RESYNCING and obstacle != previous:
@@ -170,12 +172,17 @@ class RollWorker:
             is_temporary = is_patient or obstacle.code in readiness.TEMPORARY_CODES
             if now - progress_at > (self.options.timeout if is_temporary else GRACE_S):
                 raise RollStoppedError("roll-blocked", node=self.node, obstacle=obstacle.coded)
-            if now - began > NOTICE_S and obstacle != self.record.obstacle:
-                if self.record.obstacle is None or obstacle.code != self.record.obstacle.code:
-                    storage.append_log(make_message("roll-waiting", obstacle=obstacle.coded))
-                self._save(obstacle=obstacle)
+            if now - began > NOTICE_S:
+                self._report_wait(obstacle)
             previous = obstacle
             await asyncio.sleep(POLL_INTERVAL_S)
+
+    def _report_wait(self, obstacle: Message | None) -> None:
+        earlier = self.record.obstacle
+        if obstacle is not None and (earlier is None or obstacle.code != earlier.code):
+            storage.append_log(make_message("roll-waiting", obstacle=obstacle.coded))
+        if obstacle != earlier:
+            self._save(obstacle=obstacle)
 
     async def _find_peer_obstacle(self) -> Message | None:
         """Return which node has no worker for this attempt. Raises RollStoppedError if one has stopped the roll."""
@@ -233,6 +240,7 @@ class RollWorker:
         return None
 
     async def _evacuate(self) -> None:
+        await self._prepare_changes()
         status = await self.cluster.get_status()
         if self.record.state is None:
             self._save(state=readiness.observe_node(status, self.node))
@@ -320,7 +328,13 @@ class RollWorker:
         obstacle = readiness.find_cluster_obstacle(status, self.order)
         return obstacle or readiness.find_new_problem(status, self.state.problems)
 
+    async def _prepare_changes(self) -> None:
+        """Make sure that Pacemaker applies the next commands on all nodes, although one has just joined."""
+        if self.record.is_pacemaker:
+            await patches.align_versions()
+
     async def _end_standby(self) -> None:
+        await self._prepare_changes()
         if self.state.holds_standby:
             await self._execute(Action(verb="online", node=self.node))
             self._update_state(holds_standby=False)
