@@ -64,15 +64,16 @@ def clean_line(line: bytes) -> str:
 def _read_lines(process: subprocess.Popen[bytes], pipe: IO[bytes]) -> Iterator[bytes]:
     """Yield the lines in the pipe until the process exits. A service that it has started may keep the pipe open."""
     pending = b""
-    has_exited = False
+    has_exited = is_cut = False
     while not has_exited:
         has_exited = process.poll() is not None
         is_readable = bool(select.select([pipe], [], [], 0 if has_exited else IDLE_S)[0])
         data = os.read(pipe.fileno(), 1 << 20) if is_readable else b""  # more than a pipe holds (pipe(7))
         *lines, pending = (pending + data).split(b"\n")
-        yield from lines
+        yield from lines[1:] if is_cut and lines[:1] == [b""] else lines  # the end of a line that is logged already
+        is_cut = is_cut and not data
         if pending and (has_exited or not data or len(pending) > MAX_TEXT_BYTES):
             yield pending
-            pending = b""
+            pending, is_cut = b"", True
         if is_readable and not data:
             return

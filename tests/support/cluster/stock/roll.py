@@ -24,8 +24,9 @@ from tests.support.cluster.stock.cluster import StockCluster, wait_for
 from tests.support.wait import until
 
 ROLL_SERVICES = ("haproxy", "postgresql")
-UPGRADE = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Options::=--force-confold dist-upgrade"
-PENDING_UPDATES = "apt-get --simulate dist-upgrade | grep -c ^Inst"
+PACKAGES = "haproxy postgresql-15 libssl3 python3.11"  # the services, and what hbtui itself runs on
+UPGRADE = f"DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Options::=--force-confold install {PACKAGES}"
+VERSIONS = f"dpkg-query --show {PACKAGES}"
 COUNT_RUN = "echo ran >>/var/log/roll-runs"
 ROLL_TIMEOUT_S = 1800.0
 
@@ -128,14 +129,14 @@ def run_roll_site(c: StockCluster) -> Iterator[RollSite]:
 
 
 def upgrade_and_reboot(site: RollSite) -> None:
-    """Install all pending security updates, which include those of HAProxy, PostgreSQL, libc and Python."""
-    assert all(int(node.run(PENDING_UPDATES)) for node in site.c.nodes)
+    """Install the pending security updates of `PACKAGES`. At least one of them must have one."""
+    before = site.c.node1.run(VERSIONS)
     since = time.monotonic()
     output = site.roll("--run", UPGRADE, "--reboot", "--yes")
     assert site.boots == site.order
     for node in site.c.nodes:
         assert f"{node.name} | Setting up " in output
-        assert node.run(PENDING_UPDATES, check=False) == "0\n"
+        assert node.run(VERSIONS) == site.c.node1.run(VERSIONS) != before
     site.assert_served()
     assert [site.count_moves(name, since) for name in ROLL_SERVICES] == [2, 2]
 
