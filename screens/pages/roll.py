@@ -111,8 +111,10 @@ class RollPage(TableDetailView):
         await session.refresh()
         if session.progress is not None and not session.progress.is_over:
             self._followed_id = session.progress.record.id
-        if not session.has_answer and session.errors:
-            raise next(iter(session.errors.values()))
+        if not session.has_answer:  # a roll may be running, in which case a new plan would mislead
+            for error in session.errors.values():
+                raise error
+            return
         status = self.model.live_source.status
         if self._live is None and status is not None and self._planned_for != (status.node, status.generation):
             self._planned_for = status.node, status.generation
