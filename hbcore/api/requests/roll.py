@@ -76,7 +76,7 @@ class RollPlan(ApiStruct, frozen=True, kw_only=True):
     """The result of `PreviewRoll`.
 
     Attributes:
-        cluster: The name of the cluster.
+        cluster: As in `ClusterStatus`.
         options: The options, with the IDs of groups and the full names of nodes.
         turns: The turns, in order.
         warnings: What the user should know before confirming.
