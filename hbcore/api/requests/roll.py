@@ -264,7 +264,8 @@ class JoinRoll(ChangeRequest, frozen=True, kw_only=True):
         if name == "run":
             yield from ("--run", self.plan.options.shown_command)
         elif name == "place":
-            yield from super().format_field(name, [f"{group}={node}" for group, node in value.items()])
+            for group, node in value.items():
+                yield from ("--place", f"{group}={node}")
         else:
             yield from super().format_field(name, format_duration_option(value) if name == "timeout" else value)
 
