@@ -103,6 +103,7 @@ def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> No
     assert not c.status("node1")["location_overrides"]
 
 
+@pytest.mark.slow
 def test_nothing_runs_without_consent_or_when_the_roll_is_refused(c: DatabaseCluster) -> None:
     def assert_refused(text: str, *arguments: str, code: int = 1) -> None:
         result = roll(c, *arguments)
@@ -138,6 +139,7 @@ def test_failure_stops_the_roll_and_resume_repeats_only_that_node(c: DatabaseClu
     c.wait_serving("node1")
 
 
+@pytest.mark.slow
 def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: DatabaseCluster) -> None:
     hbctl = shlex.join([sys.executable, "-m", "hbcore.cli.hbctl", "cluster", "roll", "--yes", "--run"])
     start = f"setsid {hbctl} {shlex.quote(WAIT_FOR_RELEASE + '; echo finished')} >/dev/null 2>&1 &"
@@ -152,6 +154,7 @@ def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: Databas
     assert list_turns(c) == ["node2"]
 
 
+@pytest.mark.slow
 def test_of_two_simultaneous_rolls_at_most_one_runs(c: DatabaseCluster) -> None:
     def start(node: str) -> RunResult:
         return roll(c, "--run", f"echo {node} >>{TURNS}", "--yes", node=node)
@@ -164,6 +167,7 @@ def test_of_two_simultaneous_rolls_at_most_one_runs(c: DatabaseCluster) -> None:
     assert list_turns(c) == 3 * winners
 
 
+@pytest.mark.slow
 async def test_tui_starts_resumes_and_abandons_a_roll(c: DatabaseCluster) -> None:
     async def confirm(name: str = "") -> None:
         await tui.wait_for_preview()
@@ -194,6 +198,7 @@ async def test_tui_starts_resumes_and_abandons_a_roll(c: DatabaseCluster) -> Non
     assert list_turns(c) == ["node2", "node2"]
 
 
+@pytest.mark.slow
 def test_placed_group_moves_once_to_a_node_that_is_done(c: DatabaseCluster) -> None:
     starts = len(c.starts())
     result = roll(c, "--run", RECORD_TURN, "--place", f"{VIP}=node3", "--skip", "node2", "--yes")
@@ -202,6 +207,7 @@ def test_placed_group_moves_once_to_a_node_that_is_done(c: DatabaseCluster) -> N
     assert c.starts()[starts:] == ["node3"]
 
 
+@pytest.mark.slow
 def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: DatabaseCluster) -> None:
     assert roll(c, "--run", WAIT_FOR_RELEASE, "--timeout", "20s", "--yes", "--no-wait").code == 0
     until(lambda: list_turns(c), 120)
@@ -218,9 +224,8 @@ def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: Data
     until(lambda: roll(c, "--run", "true", "--dry-run").code == 0, 120, 2)  # node2 has missed the end of the roll
 
 
-@pytest.mark.parametrize(
-    "topology", [PAIR, pytest.param(PAIR_WITH_WITNESS, marks=pytest.mark.slow)], ids=lambda t: t.name
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=("pair", "witness"))
 def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topology) -> None:
     for c in run_cluster(topology):
         assert c.hbctl("node1", "group", "edit", VIP, "--failover", "manual", "--yes").code == 0
@@ -230,10 +235,11 @@ def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topolog
         assert "--stop-manual" in roll(c, "--run", RECORD_TURN, "--yes").err
         c.run(home, "touch", "/run/broken")
 
-        assert roll(c, "--run", f"{RECORD_TURN}; [ ! -e /run/broken ]", "--stop-manual", "--yes").code == 1
+        command = f"{RECORD_TURN}; [ ! -e /run/broken ]"
+        assert roll_from_outside(c, "--run", command, "--reboot", "--stop-manual", "--yes").code == 1
         c.wait_serving(home)  # a failure does not leave it down
         c.run(home, "rm", "/run/broken")
-        result = roll(c, "--resume", "--yes")
+        result = roll_from_outside(c, "--resume", "--yes")
 
         assert result.code == 0, result
         c.wait_serving(home)
