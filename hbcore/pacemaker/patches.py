@@ -1,10 +1,12 @@
 """Make and apply patches of the CIB that hold only for the configuration from which they were made.
 
 A CIB's version has three fields. `admin_epoch` and `epoch` count changes of the configuration, and `num_updates` counts
-those of the status since. Pacemaker applies a patch only to the exact version that the patch names, and from 3.0.2 on,
-it rejects one that omits a field (lib/common/patchset.c). An operation that ends after the preview must not invalidate
-a change, so `num_updates` is filled in at the last moment. The other two fields are never touched: Pacemaker compares
-them as it applies the patch, which leaves no interval in which a concurrent change could be overwritten.
+those of the status since. Pacemaker applies a patch only to the exact version that the patch names. It compares the
+first two fields as it does so, which leaves no interval in which a concurrent change could be overwritten.
+
+`num_updates` is omitted: an operation that ends after the preview must not invalidate a change, and the nodes can
+disagree about the count (see `align_versions`). From 3.0.2 on, Pacemaker rejects such a patch (lib/common/patchset.c),
+and gets the count that is current at the last moment.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from hbcore.pacemaker.history import parse_int
 MAX_STATUS_RACES = 30
 _CONFIG_VERSION = ("admin_epoch", "epoch")
 _VERSION_QUERY = ("cibadmin", "--query", "--xpath", "/cib", "--no-children")
+_PATCH_COMMAND = ("cibadmin", "--patch", "--xml-pipe")
 _REFRESH_COMMAND = ("crm_attribute", "--type", "crm_config", "--name", "last-lrm-refresh", "--update")
 
 
@@ -65,6 +68,11 @@ async def apply_patch(patch: str, cib: Path | None = None) -> Message | None:
     """
     if (diff := tools.parse_xml(patch)) is None:
         return None
+    for version in diff.iterfind("version/*"):
+        version.attrib.pop("num_updates", None)
+    text = ElementTree.tostring(diff, encoding="unicode")
+    if not (await tools.run(*_PATCH_COMMAND, cib=cib, stdin_text=text)).exit_code:
+        return None
     for _ in range(MAX_STATUS_RACES):
         result = await tools.run(*_VERSION_QUERY, cib=cib)
         if result.exit_code or (current := tools.parse_xml(result.stdout)) is None:
@@ -72,7 +80,7 @@ async def apply_patch(patch: str, cib: Path | None = None) -> Message | None:
         if not _is_made_for(diff, current):
             break
         text = _format_for(diff, parse_int(current.get("num_updates")))
-        result = await tools.run("cibadmin", "--patch", "--xml-pipe", cib=cib, stdin_text=text)
+        result = await tools.run(*_PATCH_COMMAND, cib=cib, stdin_text=text)
         if result.exit_code != tools.EXIT_CIB_CHANGED:
             return tools.describe_refusal(result) if result.exit_code else None
     return make_message("state-changed")
@@ -82,8 +90,8 @@ async def align_versions() -> None:
     """Give the CIB the same `num_updates` on all nodes. Raises ControlError on failure.
 
     A node that joins gets a copy of the CIB that can lack the latest status update, and then counts one less than the
-    others. Each node checks a patch by itself, so one would take effect on only some of them. A change of the
-    configuration that names no version resets the count everywhere, and this property exists only to be changed.
+    others. Each node checks a patch by itself, so one with the count would take effect on only some of them. A change
+    of the configuration that names no version resets it everywhere, and this property exists only to be changed.
     """
     result = await tools.run(*_REFRESH_COMMAND, str(int(time.time())))
     if result.exit_code:

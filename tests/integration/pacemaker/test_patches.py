@@ -47,8 +47,10 @@ async def test_only_a_change_of_the_configuration_invalidates_a_patch(
         "cibadmin",
         f"""export CIB_file={c.path}
         [ "$1" = --patch ] || exec {cibadmin} "$@"
+        text=$(cat)
+        case $text in *num_updates*) ;; *) exit 1 ;; esac  # as Pacemaker 3.0.2 does
         [ -e {sent} ] || {interference if is_last_moment else "true"}
-        tee {sent} | {cibadmin} "$@" """,
+        printf %s "$text" | tee {sent} | {cibadmin} "$@" """,
     )
     result = await patches.apply_patch(patch)
     assert (result and result.code) == refusal
@@ -56,6 +58,23 @@ async def test_only_a_change_of_the_configuration_invalidates_a_patch(
     if refusal is None:  # Pacemaker 2.1 would accept a patch without one of these fields, but 3.0.2 does not
         versions = parse_xml(sent.read_text()).findall("version/*")
         assert [set(item.keys()) for item in versions] == [{"admin_epoch", "epoch", "num_updates"}] * 2
+
+
+async def test_patch_names_no_count_if_pacemaker_accepts_that(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A node that has just joined may have another count than its peers, and would be the only one to apply it."""
+    c = CibFile(tmp_path, monkeypatch)
+    c.write("ab", "", "", "")
+    scope = attributes.SettingScope()
+    copies = await planner.copy_cib(
+        tmp_path,
+        lambda cib: attributes.write_value(scope.create_element(cib), "no-quorum-policy", "freeze", scope.set_tag),
+    )
+    patch = await patches.make_patch(*copies)
+    sent = tmp_path / "sent.xml"
+    c.replace_tool("cibadmin", f"cat >{sent}")
+    assert await patches.apply_patch(patch) is None
+    versions = parse_xml(sent.read_text()).findall("version/*")
+    assert [set(item.keys()) for item in versions] == [{"admin_epoch", "epoch"}] * 2
 
 
 @pytest.mark.parametrize("script", ["echo 'no space left' >&2; exit 74", "echo '<diff><diff-added/></diff>'; exit 1"])
