@@ -3,7 +3,7 @@
 Invariants:
 
 - A turn begins only after every earlier node has signaled "done", which is final, and while every node has a worker for
-  the same roll and attempt. A node has one record and one worker, so two turns never overlap, even of different rolls.
+  the same roll and attempt. A node has one record and one worker, so no turns overlap in rolls that share a node.
 - Only the reboot that the worker has requested continues a roll. After any other interruption, the worker stops.
 
 It imports everything when it starts, because the command may upgrade hbtui itself.
@@ -56,6 +56,9 @@ class RollWorker:
         self.order = record.plan.order
         self.turn = record.plan.turns[self.order.index(record.node)]
         self.cluster = LocalCluster(record.reason, self._report_wait)
+        # The others have given up on this node, and an operator may since have stopped its groups on purpose.
+        is_returning = record.has_begun and record.step == "rebooting"
+        self._is_late = is_returning and time.time() - record.step_at > self.options.timeout
 
     async def run(self, *, has_booted: bool) -> None:
         """Follow the roll to its end, or record why it has stopped."""
@@ -117,7 +120,7 @@ class RollWorker:
         self._save(failure=failure, obstacle=None)
         await signals.publish(self.record)
         deadline = time.monotonic() + RESTORE_TIMEOUT_S
-        while self.state.stopped:
+        while self.state.stopped and not self._is_late:
             try:
                 await self._end_standby()
                 await self._start_manual_groups()
@@ -155,7 +158,7 @@ class RollWorker:
         The limit is the roll's timeout, but without `is_patient` only for an obstacle that ends by itself. It does not
         apply while a replica catches up, which can take hours.
         """
-        began = progress_at = time.monotonic()
+        began = progress_at = excused_at = time.monotonic()
         previous = None
         while True:
             self._check_abandoned()
@@ -170,7 +173,9 @@ class RollWorker:
             if obstacle.code == readiness.RESYNCING and obstacle != previous:
                 progress_at = now
             is_temporary = is_patient or obstacle.code in readiness.TEMPORARY_CODES
-            if now - progress_at > (self.options.timeout if is_temporary else GRACE_S):
+            if is_temporary:
+                excused_at = now
+            if now - excused_at > GRACE_S or (is_temporary and now - progress_at > self.options.timeout):
                 raise RollStoppedError("roll-blocked", node=self.node, obstacle=obstacle.coded)
             if now - began > NOTICE_S:
                 self._report_wait(obstacle)

@@ -150,7 +150,7 @@ def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: Databas
     result = roll(c, "--follow")
 
     assert "node2 | finished" in result.err
-    assert "abandoned" in result.out and "hbctl online node2" in result.out
+    assert result.code == 1 and "abandoned" in result.err and "hbctl online node2" in result.out
     assert list_turns(c) == ["node2"]
 
 
