@@ -50,7 +50,7 @@ def test_screens_match_their_snapshots(tour: Tour) -> None:
 def test_every_view_and_screen_has_a_snapshot(state: str, size: tuple[int, int]) -> None:
     """A base class is covered by its subclasses. To add a snapshot, see tests/support/tui/snapshots/scenes.py."""
     import_screens()
-    headings = [*read_snapshots(state, size), *read_snapshots("first-run", size)]
+    headings = [*read_snapshots(state, size), *read_snapshots("first-run", size), *read_snapshots("roll", size)]
     shown = {heading.rpartition("(")[2].removesuffix(")") for heading in headings} | {"Dashboard"}
     classes = {*iter_subclasses(View), *iter_subclasses(Screen)}
     assert Flow in classes, "the screens that are loaded on demand are included"

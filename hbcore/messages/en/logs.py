@@ -5,9 +5,9 @@ from __future__ import annotations
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    "help-group-logs": "Show the logs of a group's resources, and of the services that it only checks, from the node "
-    "on which it last failed and the one on which it runs. The line that most likely names the cause is repeated at "
-    "the end. Journals and log files need the admin role.",
+    "help-group-logs": "Show the logs of a group's services. These include services that it only checks, and are read "
+    "on the node on which it last failed and the one on which it runs. The line that most likely names the cause is "
+    "repeated at the end. Journals and log files need the admin role.",
     "example-group-logs": "hbctl group logs proxy\nhbctl group logs db --node node2 --follow",
     "help-logs-node": "show the logs of this node instead",
     "logs-cause-line": "Likely cause: {line}",

@@ -68,7 +68,8 @@ class Directories:
     def rotate(self, first: str, writes: int = WRITES) -> ApplyResult:
         """Rotate the key, losing the connection after this number of writes."""
         self.writes_left = writes
-        nodes = ClusterNodes(first, {node: FailingChannel(self, node) for node in NODES}, {}, {})
+        descriptions = {first: NodeDescription(node=first, cluster="shop", nodes=list(NODES), is_running=False)}
+        nodes = ClusterNodes(first, {node: FailingChannel(self, node) for node in NODES}, descriptions, {})
         return plan_rotation(nodes).apply(lambda message: None)
 
 

@@ -119,7 +119,7 @@ def test_alert_is_translated_by_the_process_that_sends_it() -> None:
     stored = msgspec.json.encode(compose_alert(Notification(incident.key, 1.0, incident.cause, incident), status))
     with i18n.use_language(ZH):
         title, body = delivery.merge_messages([msgspec.json.decode(stored, type=AlertMessage)], 0, 0.0)
-    assert title == "b 失联"
+    assert title == "web：b 失联"
     assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"status", "hbctl"}, body
 
 
