@@ -1,7 +1,7 @@
 """Base classes for the common kinds of view.
 
-A subclass provides its content with `build_lines` (`TextView`), or with `build_columns` and `build_rows` (`TableView`),
-plus `build_detail` (`TableDetailView`).
+A subclass provides its content with `build_columns` and `build_rows` (`TableView`), plus `build_detail`
+(`TableDetailView`).
 """
 
 from __future__ import annotations
@@ -21,27 +21,6 @@ from hbtui.widgets.line_view import LineView
 from hbtui.widgets.live_table import LiveTable
 from hbtui.widgets.text_pane import TextPane
 from screens.base import View
-
-
-class TextView(View):
-    """A view with a single text pane."""
-
-    def __init__(self, model: AppModel, title: str) -> None:
-        super().__init__(model)
-        self.pane_title = title
-
-    def compose(self) -> ComposeResult:
-        self.text_pane = TextPane(self.pane_title, self.model.glyphs, id="page")
-        yield self.text_pane
-
-    def update_content(self) -> None:
-        self.text_pane.show(self.build_lines(self.model.build_view(self.text_pane.text_width)))
-
-    def build_lines(self, view: ViewContext) -> detail.Lines:
-        raise NotImplementedError
-
-    def clipboard_text(self) -> str:
-        return self.pane_title
 
 
 class TableView(View):

@@ -17,6 +17,7 @@ from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
+from hbcore.api.requests.host import DescribeNode
 from hbcore.api.schema.changes import ApplyResult
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.membership import HA_CF, NODES, wait_members, write_config
@@ -109,6 +110,7 @@ def rotate(c: Cluster, nodes: Sequence[str], first: str, write_count: int) -> Ap
         for node in nodes:
             channel = InterruptedChannel(c.socket(node), writes)
             channels.channels[node] = stack.enter_context(contextlib.closing(channel))
+        channels.descriptions[first] = channels.channels[first].query(DescribeNode())
         return plan_rotation(channels).apply(lambda message: None)
 
 
