@@ -480,10 +480,11 @@ class GroupLifecycle:
         """End the probes that wait to be repeated, so that they do not delay a stop.
 
         A resource whose status hung is stopped too. One that lacks its script or share is skipped, unless it has a
-        record or hbcored is `leaving`, which tells the peers that nothing runs here.
+        record or hbcored is `leaving`, which tells the peers that nothing runs here. A missing agent first awaits the
+        other probes, because `_is_absent` may then spare it a stop that cannot succeed.
         """
         for entry in self.resources:
-            if entry.state is ResourcePhase.UNKNOWN and entry.retry_ns and not entry.op:
+            if entry.awaits_next_probe and not (entry.agent_missing_since_ns and self.busy):
                 entry.retry_ns = 0
                 if entry.has_timed_out or entry.record or leaving:
                     entry.mark_failed(now_ns)
@@ -804,7 +805,7 @@ class GroupLifecycle:
 
     def _watch_found_resources(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Monitor what the cluster has started. The wait for ownership or for another node may last indefinitely."""
-        watched = [entry for entry in self.running if entry.record is RecordStage.STARTED]
+        watched = [entry for entry in self.running if entry.record in (RecordStage.STARTING, RecordStage.STARTED)]
         for entry in (entry for entry in watched if not entry.next_monitor_ns):
             entry.schedule_monitor(now_ns, entry.resource.policy.monitor_ns)
         return self._next_monitors(watched, now_ns, next_op)
@@ -1049,6 +1050,10 @@ class GroupLifecycle:
             entry.state = ResourcePhase.STOPPED  # until the probe is repeated
         elif entry.deferral:
             entry.deferral = Deferral.WAITING
+        # A missing agent usually answers first, when `_is_absent` cannot judge it yet.
+        for other in self.resources:
+            if other.awaits_next_probe and other.agent_missing_since_ns and self._is_absent(other):
+                self._probe_done(now_ns, other, OperationFinished(0, OperationOutcome.NOT_INSTALLED))
 
     def _is_absent(self, entry: ResourceState) -> bool:
         """True if a resource whose agent is not installed counts as stopped, as it does in Pacemaker.

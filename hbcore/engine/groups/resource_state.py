@@ -204,6 +204,11 @@ class ResourceState(Struct):
         return self.long_start_since_ns > 0 and has_check and not self.check_passing
 
     @property
+    def awaits_next_probe(self) -> bool:
+        """True if the last probe was inconclusive, and its repetition has not begun."""
+        return self.state is ResourcePhase.UNKNOWN and self.retry_ns > 0 and not self.op
+
+    @property
     def is_start_unconfirmed(self) -> bool:
         """True if the status or the health check has yet to show that the start has succeeded."""
         return self.start_evidence is StartEvidence.SETTLING or self.long_start_since_ns > 0
@@ -386,8 +391,11 @@ class ResourceState(Struct):
         was_settling = self.start_evidence is StartEvidence.SETTLING
         is_inconclusive = self._excuse_result(now_ns, outcome)
         self.end_settling()
-        self.set_died(outcome is OperationOutcome.STOPPED)
         self.schedule_monitor(now_ns, policy.monitor_ns)
+        is_still_starting = self.long_start_since_ns > 0 and now_ns - self.long_start_since_ns < policy.start_ns
+        if self.record is RecordStage.STARTING and is_still_starting:
+            return None  # the start that an earlier daemon has left running may still succeed
+        self.set_died(outcome is OperationOutcome.STOPPED)
         if outcome in RUNNING_OUTCOMES:
             if was_settling:
                 self.schedule_early_monitor(now_ns)

@@ -7,6 +7,7 @@ import pytest
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import SECOND
+from hbcore.model.heartbeat import GroupRunState
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
 from tests.support.sim.cluster.daemon import AgentBehavior
 
@@ -79,3 +80,13 @@ def test_end_of_maintenance_names_a_resource_whose_probe_fails() -> None:
     assert sim.node(1).run_command("maintenance-off", "", GROUP) == ""
     sim.world.run(2)
     assert sim.checker.counts["maintenance-adopted"] == sim.checker.counts["probe-failed"] == 1
+
+
+def test_standby_without_agents_finishes_its_probe_at_once() -> None:
+    sim = MajoritySim(database_config(2))
+    sim.run(2)
+    for service in (DB, PROXY):
+        sim.node(2).agents[service] = AgentBehavior(is_missing=True)
+    sim.node(2).kill_daemon()
+    sim.run(1)
+    assert get_group(sim, 2).lifecycle.run_state is GroupRunState.STOPPED
