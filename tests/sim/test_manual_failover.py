@@ -7,12 +7,14 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import find_obstacle
+from hbcore.engine.groups.blockers import Obstacle
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES
 from hbcore.model.override import HomeOverride, StopOverride, Tombstone
 from tests.sim.scenarios import random_cluster
-from tests.support.engine.majority import MajoritySim, boot
+from tests.support.engine.majority import DB, MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -410,3 +412,19 @@ def test_hung_daemon_of_a_pair_causes_a_takeover_only_with_approval(is_approved:
         assert sim.node(1).run_command("group-move", "node1", WEB) == ""
     sim.run(15)
     assert sim.owners(WEB) == ["node1" if is_approved else "node2"]
+
+
+def test_no_node_announces_the_fencing_of_a_former_home_that_is_lost_during_a_move() -> None:
+    sim = start_on_node2("three", DATABASE, MANUAL_TAKEOVER)
+    sim.node(2).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
+    assert sim.node(1).run_command("group-move", "node1", DATABASE) == ""
+    sim.run(0.5)
+    sim.node(2).power_off()
+    sim.run(10)
+    assert sim.owners(DATABASE) == []
+    for machine in (sim.node(1), sim.node(3)):
+        state = machine.engine.state
+        assert find_obstacle(state, state.groups[DATABASE], machine.now) == Obstacle.NEEDS_PROOF
+    assert sim.node(1).run_command("fence", "node2", device=True) == ""
+    sim.run(5)
+    assert sim.owners(DATABASE) == ["node1"]

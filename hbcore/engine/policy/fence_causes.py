@@ -77,12 +77,19 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
         return Obstacle.STOPPING
     if cause is not FenceCause.STOP_FAILED and (obstacle := _find_reason_to_spare(state, peer, group, now_ns)):
         return obstacle
-    if not group.definition.has_manual_failover:
-        return cause
-    # A node that has run the group may have writes that no other node has, so an operator decides its fate. That leaves
-    # a silent server that keeps the home waiting only because it has not reported its probe, as after a blackout.
-    is_bystander = state.uses_majority and peer.name not in state.active_nodes(group, now_ns)
-    return cause if cause is FenceCause.SILENT and is_bystander else ""
+    is_spared = group.definition.has_manual_failover and not (
+        cause is FenceCause.SILENT and _is_bystander(state, peer, group, now_ns)
+    )
+    return "" if is_spared else cause
+
+
+def _is_bystander(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if a silent server keeps a group's home waiting only because it has not reported its probe.
+
+    That happens after a blackout. A node that has run the group may have writes that no other node has, so an operator
+    decides its fate.
+    """
+    return state.uses_majority and peer.name not in state.active_nodes(group, now_ns)
 
 
 def is_fencing_withheld(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -295,6 +302,8 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
     vote = state.encode_vote(owner.name)
     if any(report.located for report in reports) and all(report.vote != vote for report in reports):
         return Obstacle.NEEDS_PROOF  # the servers saw a shutdown that this node has missed
+    if group.definition.has_manual_failover and not _is_bystander(state, owner, group, now_ns):
+        return Obstacle.NEEDS_PROOF
     return Obstacle.FENCING if state.has_grace_expired(owner, group, now_ns) else Obstacle.GRACE_PERIOD
 
 

@@ -188,6 +188,16 @@ def fence_answering_node(machine: SimMachine) -> None:
         peer.run_command(CommandVerb.FENCE, machine.name, device=True)
 
 
+def fence_former_home(machine: SimMachine) -> None:
+    """Fence a node that was lost while it handed over a group with manual failover, as the new home advises."""
+    for peer in machine.peers:
+        state = peer.engine.state if peer.engine is not None else None
+        for group in list(state.groups.values()) if state is not None else ():
+            is_new_home = group.definition.has_manual_failover and home.permits(state, group, peer.name, peer.now)
+            if is_new_home and find_obstacle(state, group, peer.now) == Obstacle.NEEDS_PROOF:
+                peer.run_command(CommandVerb.FENCE, machine.name, device=True)
+
+
 def end_damping(machine: SimMachine) -> None:
     """Clean up the flapping groups that must leave the machine for a dependent's fault.
 
