@@ -31,6 +31,10 @@ SEEDS = {
     "an owner loses its ping node after its peer has left": ("degraded", 770),
     "a stray copy is started again just after its stop": ("lifecycle", 240162),
     "a new group sees an address that its former group has yet to stop": ("limited", 59),
+    "a standby without an agent shuts down during its probe": ("lasting", 2156088),
+    "a rebooted owner lacks two agents": ("lasting", 2156578),
+    "a dependent is found starting beside a primary without its agent": ("lasting", 2156364),
+    "the former home is lost during a move": ("lasting", 2156272),
 }
 
 

@@ -493,8 +493,11 @@ class EditScenario:
         if world.config.uses_majority and any(2 * known[group.name] <= len(self.nodes) for group in groups):
             for node in self.nodes:  # a node must fetch a new group before it can vote for it (known-defects.md)
                 node.has_tunnel = True
+        assert self.checker.strict is not None
+        is_stopped = partial(self.checker.strict.commands.may_apply, victim.peers[0], CommandVerb.STOP)
+        wanted = [group for group in groups if not is_stopped(group.name)]  # an edit may still await its start
         recovery.require_stable(
-            world, lambda: all(any(is_serving(peer, group) for peer in victim.peers) for group in groups)
+            world, lambda: all(any(is_serving(peer, group) for peer in victim.peers) for group in wanted)
         )
         victim.can_boot = True
 

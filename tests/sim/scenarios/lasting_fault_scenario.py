@@ -209,11 +209,12 @@ def _dropped_output(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef
 def _missing_agent(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     group = rng.choice([group for group in machine.config.groups if group.exclusive])
     services = [resource for resource in group.resources if resource.is_service]
-    for resource in rng.choice([services[:1], services[-1:], services]):
+    affected = rng.choice([services[:1], services[-1:], services])
+    for resource in affected:
         machine.agents[group.name, resource.name] = AgentBehavior(is_missing=True)
     if machine.daemon is not None:
         machine.daemon.inspect_host()
-    return [group]
+    return [group] if any(resource.is_monitored for resource in affected) else []  # only a monitor moves it
 
 
 def _broken_service(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
@@ -320,6 +321,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
             recovery.end_damping(victim)
         if world.now > operator_ns:
             recovery.approve_takeovers(world, victim)
+            recovery.fence_former_home(victim)
             recovery.fence_answering_node(victim)
             for peer in victim.peers:
                 if not peer.powered:

@@ -384,8 +384,9 @@ class InvariantChecker:
     def _check_failback(self, machine: SimMachine, group: str) -> None:
         """Check L2: a group fails back only after its preferred node has been up for two deadtimes."""
         pulse = machine.peer.pulse
-        if pulse is None:
-            return  # the peer has only just stopped
+        assert machine.engine is not None
+        if pulse is None or machine.engine.state.peer.heard_ns < machine.now - (machine.peer.now - pulse.started_ns):
+            return  # the peer has only just stopped, or has restarted since its last heartbeat arrived
         uptime_ns = machine.peer.now - pulse.started_ns
         if uptime_ns < 2 * machine.lease.deadtime_ns * 99 // 100:
             self._record_violation(

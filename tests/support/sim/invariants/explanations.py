@@ -160,6 +160,8 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return is_split
         case Blocker.ACTIVE_ELSEWHERE:
             return is_split or has_remains
+        case Blocker.CHANGE_PENDING if _is_removed_group_stopping(machine):
+            return True
         case maintenance.DUPLICATE:
             return is_split or sum(_has_any_resource(one, group) for one in members) > 1
         case Obstacle.CLAIMING | Obstacle.CATCHING_UP | Obstacle.OWNERSHIP_UNVERIFIED | Obstacle.PROBING_ADDRESS:
@@ -187,8 +189,17 @@ def _has_started(machine: SimMachine, group: GroupDef) -> bool:
     return is_known_to_serve(machine, group) and not is_unfinished
 
 
+def _is_removed_group_stopping(machine: SimMachine) -> bool:
+    """True if some node is running a stop for a group that the machine's configuration no longer has."""
+    configured = {group.name for group in machine.config.groups}
+    runs = (run for node in machine.world.checker.history.nodes.values() for run in node.operations.values())
+    return any(run.operation == "stop" and run.group not in configured for run in runs)
+
+
 def _has_any_resource(machine: SimMachine, group: GroupDef) -> bool:
-    has_service = any(name == group.name for name, _ in machine.kernel.services)
+    shared = machine.world.shared_services
+    keys = {shared.get(resource.name) for resource in group.resources}
+    has_service = any(key[0] == group.name or key in keys for key in machine.kernel.services)
     return has_service or any(address.ip in machine.kernel.addresses for address in group.addresses)
 
 

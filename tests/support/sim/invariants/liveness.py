@@ -92,8 +92,8 @@ class LivenessChecker:
         """True if this machine of a pair needs a confirmation that its peer is off (docs/design/two-nodes.md#proof)."""
         if self._history.nodes[machine].met.issuperset(machine.config.peers_of(machine.name)):
             return False
-        if self._world.network.arp_table:
-            # Only a confirmation overrules the replies (docs/design/two-nodes.md#untrusted-arp).
+        if self._world.network.arp_table or not machine.config.trusts_arp:
+            # Only a confirmation overrules or replaces the replies (docs/design/two-nodes.md#untrusted-arp).
             return True
         return not group.is_gated and (group.exclusive or not machine.kernel.stored.peer_base_ips)
 
