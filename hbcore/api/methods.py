@@ -52,7 +52,7 @@ from hbcore.api.schema.events import (
     RecoveryEventParams,
 )
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
-from hbcore.api.schema.protocol import HelloParams, PingReply, ServerHello
+from hbcore.api.schema.protocol import AwaitChangeParams, HelloParams, PingReply, ServerHello
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
@@ -90,6 +90,7 @@ METHODS: dict[str, MethodSpec] = {
     "status": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
     "full-status": MethodSpec(FullStatusParams, ClusterStatus, "viewer"),
     "subscribe": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
+    "await-change": MethodSpec(AwaitChangeParams, EmptyPayload, "viewer"),
     "events": MethodSpec(EventsParams, list[ClusterEvent], "viewer"),
     "output": MethodSpec(OutputParams, list[OperationOutput], "viewer"),
     "checks": MethodSpec(ChecksParams, list[CheckStatus], "viewer"),

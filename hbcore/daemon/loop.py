@@ -342,6 +342,7 @@ class DaemonLoop:
         self._handover = HandoverCoordinator(self._engine, Path(hello.config_dir), self._event_log.write)
         self._timer: asyncio.TimerHandle | None = None
         self._last_published = (-1, 0)
+        self._announced: object = None
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
         self._exit_status: int | None = None  # set when the engine has requested the shutdown
         self._active_definitions: list[GroupDef] = []  # as the components last got them
@@ -842,6 +843,7 @@ class DaemonLoop:
         self._timer = self._loop.call_later(delay, self._tick)
         self._follower.observe(clock.now_ns())
         self._split_brains.inspect_frozen_groups(self._engine.state, clock.now_ns())
+        self._announce_step()
         self._publish()
 
     def _begin_shutdown(self, clean: bool) -> None:
@@ -919,6 +921,15 @@ class DaemonLoop:
         self._refresh_status_inputs()
         self._inputs.last_served = self._last_served.list_times()
         return build_status(self._engine, self._inputs, clock.now_ns())
+
+    def _announce_step(self) -> None:
+        """Wake the clients that wait. A routine step spares those of "await-change", which ask for a status next."""
+        self._backend.steps.announce()
+        state = self._engine.state
+        progress = self._engine.generation, state.config.version, [peer.change_count for peer in state.peers.values()]
+        if progress != self._announced:
+            self._announced = progress
+            self._server.changes.announce()
 
     def _publish(self, *, force: bool = False) -> None:
         self._inputs.uptimes.record_peer_reports(self._engine.state.peers.values())

@@ -444,6 +444,7 @@ class PacemakerBackend:
                     fast_poll_until_s = time.monotonic() + FAST_POLL_WINDOW_S
                     continue
                 server.publish_status(self._status)
+                server.changes.announce()
         finally:
             watcher.cancel()
 

@@ -22,7 +22,7 @@ from hbcore.api.schema.changes import ApplyParams, ApplyResult, JobStatus
 
 RECONNECT_TIMEOUT_S = 30.0
 RECONNECT_NOTICE_S = 3.0  # longer than a reload of the daemon usually takes
-POLL_INTERVAL_S = 0.1
+POLL_INTERVAL_S = 0.02  # a job reports in a file, so its progress is no change of the status
 RETRY_INTERVAL_S = 0.25
 # After these errors, it is unknown whether the node has received a call.
 _NO_ANSWER_CODES = ("lost", "timeout", "bad-response", "ssh-failed", "remote-stdio-failed", "config-request-timeout")

@@ -69,6 +69,7 @@ from hbcore.api.schema.events import (
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
 from hbcore.api.schema.protocol import (
     API_VERSION,
+    AwaitChangeParams,
     HelloParams,
     PingReply,
     RpcRequest,
@@ -103,6 +104,9 @@ HISTORY_TIMEOUT_S = 15.0  # the request may be forwarded to a node with a busy d
 CONFIG_TIMEOUT_S = 30.0  # the node starts a worker process, possibly under load
 REQUEST_TIMEOUT_S = 180.0  # an administrative request may consult every node, or test a fence device
 SUDO_TIMEOUT_S = 300.0  # the user may have to type a password; this is sudo's own limit
+# A wait for a change ends after this long, because a server does not announce what changes only with the time.
+MAX_CHANGE_WAIT_S = 0.25
+POLL_INTERVAL_S = 0.05  # for a server that cannot announce changes
 MAX_EVENTS = 1000
 _MAX_BANNER_LINES = 50  # lines a login script may print before the bridge's hello
 
@@ -163,6 +167,20 @@ class ApiClient:
 
     async def get_status(self) -> ClusterStatus:
         return await self._call("status", EmptyPayload(), ClusterStatus)
+
+    async def await_change(self, timeout_s: float = MAX_CHANGE_WAIT_S) -> None:
+        """Wait until the status may have changed or an event has occurred, for at most `timeout_s`.
+
+        Call this between two tests of a condition. It returns at once if the change has occurred since the previous
+        call, or since the connection was made.
+        """
+        try:
+            params = AwaitChangeParams(timeout_s=timeout_s)
+            await self._call("await-change", params, EmptyPayload, timeout_s + CALL_TIMEOUT_S)
+        except ControlError as error:
+            if error.code != "no-such-method":
+                raise
+            await asyncio.sleep(min(timeout_s, POLL_INTERVAL_S))  # 1.0.0, during a rolling upgrade
 
     async def get_events(
         self,

@@ -86,6 +86,19 @@ class PingReply(ApiStruct, frozen=True, kw_only=True):
     now: float | None = None
 
 
+class AwaitChangeParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "await-change", which returns once the status may have changed or an event has occurred.
+
+    A change counts if it has occurred since the previous call returned or, for the first call, since the client
+    connected. A client that reads the status between its calls therefore misses none.
+
+    Attributes:
+        timeout_s: How long to wait, at most 3600. The result does not tell whether this time has passed.
+    """
+
+    timeout_s: float = 1.0
+
+
 class RpcError(TextStruct, frozen=True, kw_only=True):
     """A JSON-RPC error object.
 

@@ -33,13 +33,14 @@ from hbcore.api.methods import (
 from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, ExclusionParams, SettleParams
 from hbcore.api.schema.agents import AgentParams, AgentsParams, JournalParams, OutputParams
-from hbcore.api.schema.base import ActorInfo, ApiStruct, Role
+from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Role
 from hbcore.api.schema.changes import ApplyParams, RequestParams
 from hbcore.api.schema.events import ArchiveParams, ClusterEvent, EventsParams, HistoryParams
 from hbcore.api.schema.lvs import DirectorsParams
 from hbcore.api.schema.protocol import (
     API_VERSION,
     TUI_TOOL,
+    AwaitChangeParams,
     HelloParams,
     PingReply,
     RpcError,
@@ -49,6 +50,7 @@ from hbcore.api.schema.protocol import (
 )
 from hbcore.api.schema.status import ChecksParams, ClusterStatus, FullStatusParams
 from hbcore.api.server.auth import CallerCredentials
+from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota
 from hbcore.api.tasks import run_until_first_done
@@ -90,7 +92,7 @@ MAX_EVENTS = 1000
 MAX_FILTERED_EVENTS = 20_000  # the newest ones are searched; all that ten nodes retain
 # Methods that may wait. Each request runs in its own task.
 _QUERY_METHODS = ("full-status", "output", "journal", "checks", "directors", "history", "archive", "agents", "agent")
-ASYNC_METHODS = ("plan", "act", "wait", "fence-peer", *_QUERY_METHODS, *CONFIG_METHODS)
+ASYNC_METHODS = ("plan", "act", "wait", "await-change", "fence-peer", *_QUERY_METHODS, *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
 
@@ -130,6 +132,7 @@ class ClientConnection:
         self,
         backend: ClusterBackend,
         status_cache: StatusCache,
+        changes: ChangeSignal,
         fair_queue: FairQueue,
         log_quota: LogQuota,
         admit_tui: Callable[[Role], None],
@@ -152,6 +155,8 @@ class ClientConnection:
         self._last_request_at = asyncio.get_running_loop().time()
         self._backend = backend
         self._status_cache = status_cache
+        self._changes = changes
+        self._seen_changes = changes.count
         self._fair_queue = fair_queue
         self._log_quota = log_quota
         self._admit_tui = admit_tui
@@ -361,9 +366,11 @@ class ClientConnection:
     async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
         """Handle a request for a slow method (ASYNC_METHODS) and send the response.
 
-        Clients with the viewer role may run only a few such requests at a time, and wait otherwise.
+        Clients with the viewer role may run only a few such requests at a time, and wait otherwise. A wait for a
+        change does no work, so it takes no slot.
         """
-        async with self._fair_queue.viewer_slots if self.role == "viewer" else contextlib.nullcontext():
+        needs_slot = self.role == "viewer" and not isinstance(params, AwaitChangeParams)
+        async with self._fair_queue.viewer_slots if needs_slot else contextlib.nullcontext():
             await self._call_and_respond(request, params)
 
     async def _call_and_respond(self, request: RpcRequest, params: ApiStruct) -> None:
@@ -379,6 +386,10 @@ class ClientConnection:
                     result = await self._backend.handle_config_request(request.method, params)
                 case Action():
                     result = await self._run_action(request.method, self._sanitize_action(params))
+                case AwaitChangeParams():
+                    await self._changes.wait(self._seen_changes, min(params.timeout_s, MAX_WAIT_S))
+                    self._seen_changes = self._changes.count
+                    result = EmptyPayload()
                 case OutputParams():
                     result = await self._backend.get_output(params, local_only=bool(self.from_node))
                 case JournalParams():

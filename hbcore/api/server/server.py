@@ -25,6 +25,7 @@ from hbcore.api.schema.protocol import RpcError, RpcResponse
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import auth, listener
 from hbcore.api.server.auth import CallerCredentials
+from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.server.client_socket import ClientSocket, close_listener
 from hbcore.api.server.connection import ClientConnection, StatusCache
 from hbcore.api.server.fair_queue import FairQueue
@@ -54,6 +55,7 @@ class ApiServer:
 
     Attributes:
         dropped_clients: The number of clients that were disconnected for reading too slowly.
+        changes: Ends the calls of "await-change". The backend announces each change of the status there.
     """
 
     def __init__(
@@ -74,6 +76,7 @@ class ApiServer:
         self.backend = backend
         self.path = path or listener.default_socket_path()
         self.dropped_clients = 0
+        self.changes = ChangeSignal()
         self._connections: list[ClientConnection] = []  # oldest first
         self._fair_queue = FairQueue()
         self._log_quota = LogQuota()
@@ -166,6 +169,7 @@ class ApiServer:
 
     def publish_event(self, event: ClusterEvent) -> None:
         """Send `event` to each subscriber, exactly once and in order. Other nodes get only local events."""
+        self.changes.announce()
         is_local = event.node == self._node_and_cluster[0]
         subscribers = [
             client for client in self._connections if client.subscribed and (is_local or not client.from_node)
@@ -202,6 +206,7 @@ class ApiServer:
         client = ClientConnection(
             self.backend,
             self._status_cache,
+            self.changes,
             self._fair_queue,
             self._log_quota,
             self._admit_tui,

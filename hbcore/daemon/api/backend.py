@@ -48,6 +48,7 @@ from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.replication import ForecastParams
 from hbcore.api.schema.status import Alarm, ClusterStatus
+from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
@@ -88,9 +89,10 @@ from hbcore.service_profiles import list_log_files
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
 
-POLL_INTERVAL_S = 0.05
 LOST_PEER_TIMEOUT_S = 0.25  # for the status of a lost peer, which is usually off and would delay every answer
-FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
+RECHECK_INTERVAL_S = 0.25  # for a condition that is met by the passing of time, without a step of the engine
+MAX_PROMPT_WAITERS = 8  # up to this many waiting clients are woken by each step
+CHECKS_PER_INTERVAL = 100  # more of them share this many checks in each RECHECK_INTERVAL_S
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
@@ -139,6 +141,7 @@ class DaemonBackend:
         migration: MigrationMonitor | None = None,
     ) -> None:
         self.drbd: DrbdDriver | None = None  # set once a group uses DRBD
+        self.steps = ChangeSignal()  # the daemon announces each step of the engine
         self._migration = migration
         self._directors = directors
         self._history = history
@@ -396,7 +399,10 @@ class DaemonBackend:
             remaining_s = deadline - time.monotonic()
             if result.done or remaining_s <= 0:
                 return result
-            await asyncio.sleep(min(remaining_s, POLL_INTERVAL_S * max(1.0, self._waiters / FULL_RATE_WAITERS)))
+            if self._waiters > MAX_PROMPT_WAITERS:  # their checks must not delay the engine at each of its steps
+                await asyncio.sleep(min(remaining_s, RECHECK_INTERVAL_S * self._waiters / CHECKS_PER_INTERVAL))
+            else:
+                await self.steps.wait(self.steps.count, min(remaining_s, RECHECK_INTERVAL_S))
 
     def _get_result(self, ticket: int) -> SettleResult:
         now_ns = clock.now_ns()

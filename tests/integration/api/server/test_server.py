@@ -36,6 +36,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import auth
 from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection
+from hbcore.api.server.fair_queue import MAX_VIEWER_REQUESTS
 from hbcore.api.server.listener import listen
 from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, SOCKET_CHECK_INTERVAL_S, ApiServer
@@ -602,3 +603,35 @@ async def test_status_is_encoded_once_for_all_subscribers(
             assert (await client.read())["method"] == "status"
     assert len(lines) == 10 and len({id(line) for line in lines}) == 1
     assert msgspec.json.decode(lines[0], type=RpcResponse).method == "status"
+
+
+async def test_wait_for_a_change_ends_with_the_change_and_misses_none(server: ApiServer, path: Path) -> None:
+    async with connect(str(path)) as client:
+        server.changes.announce()
+        await client.await_change(3600)  # the change came after the connection, and before the call
+
+        waiting = asyncio.create_task(client.await_change(3600))
+        for _ in range(3):
+            await client.ping()
+        assert not waiting.done()
+        server.changes.announce()
+        await waiting
+
+
+async def test_viewers_that_wait_for_a_change_do_not_hold_up_queries(server: ApiServer, path: Path) -> None:
+    async with connect(str(path), role="viewer") as client:
+        waits = [asyncio.create_task(client.await_change(3600)) for _ in range(MAX_VIEWER_REQUESTS)]
+        await client.ping()
+        await client.get_directors()
+        server.changes.announce()
+        await asyncio.gather(*waits)
+
+
+async def test_wait_for_a_change_returns_if_the_server_lacks_the_method(
+    server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    older = {name: method for name, method in METHODS.items() if name != "await-change"}
+    monkeypatch.setattr("hbcore.api.server.connection.METHODS", older)
+    async with connect(str(path)) as client:
+        await client.await_change(3600)
+        assert client.is_connected
