@@ -27,7 +27,6 @@ ACTIVE_STATES = ("started", "starting", "stopping")
 COMMAND_TIMEOUT_S = 60.0  # for sending the commands for all groups
 START_TIMEOUT_S = 1200.0  # longer than a service's default start timeout
 IDLE_TIMEOUT_S = 15.0  # stop waiting for a start once no group has been starting for this long
-POLL_INTERVAL_S = 0.2
 
 
 def list_suspended(status: ClusterStatus) -> list[GroupStatus]:
@@ -92,7 +91,7 @@ def order_for_stop(names: Sequence[str], definitions: Sequence[GroupDef]) -> Ite
 
 
 def _wait_until_stopped(names: Collection[str], deadline: float) -> None:
-    while True:
+    for _ in local_daemon.watch_changes():
         groups = [
             g for g in local_daemon.get_status().groups if g.name in names and g.state not in ("stopped", "failed")
         ]
@@ -100,7 +99,6 @@ def _wait_until_stopped(names: Collection[str], deadline: float) -> None:
             return
         if time.monotonic() > deadline or not any(group.state in ACTIVE_STATES for group in groups):
             raise ControlError("stop-all-not-stopped", group=groups[0].display_name, state=groups[0].state)
-        time.sleep(POLL_INTERVAL_S)
 
 
 def plan_resumption(context: AdminContext) -> ChangePlan:
@@ -130,7 +128,7 @@ def plan_resumption(context: AdminContext) -> ChangePlan:
 def wait_until_started(names: Collection[str]) -> list[GroupStatus]:
     """Return the status of the groups once all run, or nothing happens any more."""
     started_at = last_active = time.monotonic()
-    while True:
+    for _ in local_daemon.watch_changes():
         groups = [group for group in local_daemon.get_status().groups if group.name in names]
         now = time.monotonic()
         if any(group.state in ("starting", "stopping") for group in groups):
@@ -138,8 +136,8 @@ def wait_until_started(names: Collection[str]) -> list[GroupStatus]:
         if all(g.state == "started" for g in groups) or now > min(
             started_at + START_TIMEOUT_S, last_active + IDLE_TIMEOUT_S
         ):
-            return groups
-        time.sleep(POLL_INTERVAL_S)
+            break
+    return groups
 
 
 def _send(actions: Sequence[Action], *, preview: bool = False, deadline: float = 0.0) -> None:

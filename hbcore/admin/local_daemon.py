@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import contextlib
+import time
+from collections.abc import Awaitable, Callable, Iterator
 from typing import TypeVar
 
-from hbcore.api.client.public import ApiClient, ControlError, connect, query_node
+from hbcore.api.client.connection import POLL_INTERVAL_S, ApiClient, connect, query_node
+from hbcore.api.errors import ControlError
 from hbcore.api.schema.status import ClusterStatus
 
 T = TypeVar("T")
@@ -40,6 +43,31 @@ def query(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
     """Return the cluster status from the local daemon. Raises ControlError like `call`."""
     return query(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
+
+
+def watch_changes() -> Iterator[None]:
+    """Yield at once, and again whenever the status may have changed (`ApiClient.await_change`), without end.
+
+    The loop tests its condition and its time limit. While the daemon does not answer, as during a reload, this yields
+    at intervals: it is for the loop to decide whether that is an error.
+    """
+    yield  # the condition often holds already, and then no connection is needed
+    while True:
+        with (
+            contextlib.suppress(ControlError, TimeoutError),
+            asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner,  # not the thread's default loop
+        ):
+            connection = contextlib.AsyncExitStack()
+            try:
+                opening = connection.enter_async_context(connect(tool="hbctl"))
+                client = runner.run(asyncio.wait_for(opening, TIMEOUT_S))
+                while True:
+                    yield  # first for a change that has preceded the connection
+                    runner.run(client.await_change())
+            finally:
+                runner.run(connection.aclose())
+        time.sleep(POLL_INTERVAL_S)
+        yield
 
 
 def _run(job: Awaitable[T], timeout_s: float) -> T:

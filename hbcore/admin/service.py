@@ -17,8 +17,7 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, run_preflight
-from hbcore.api.client.public import ControlError
-from hbcore.api.errors import make_message
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import VersionRef
@@ -167,7 +166,7 @@ def describe_proposal(store: VersionStore) -> Message:
     """After a reload, return what has become of the edited files. Wait briefly if all nodes have the same ones."""
     digest = compute_wire_digest(store.read_files())
     deadline = time.monotonic() + PROPOSAL_TIMEOUT_S
-    while True:
+    for _ in local_daemon.watch_changes():
         status = local_daemon.get_status()
         versions = {node.name: node.config_version or VersionRef() for node in status.nodes}
         if all(version.digest == digest for version in versions.values()):
@@ -175,7 +174,6 @@ def describe_proposal(store: VersionStore) -> Message:
         peers = [node for node in status.nodes if node.name != status.node]
         if time.monotonic() > deadline or any(digest not in (p.edited_files, versions[p.name].digest) for p in peers):
             break
-        time.sleep(5 * POLL_INTERVAL_S)
     running = versions[status.node]
     return make_message("edits-committed" if running.digest == digest else "edits-proposed", version=running.number)
 

@@ -25,7 +25,7 @@ from hbcore.paths import get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
 EXIT_POLL_S = 0.05  # interval of checks for hbcored's exit
-PEER_POLL_S = 0.2  # interval of requests to another node
+PEER_POLL_S = 0.2  # interval of attempts to connect to another node
 PROGRESS_INTERVAL_S = 5.0  # interval of progress messages while resources are stopping
 CONNECT_TIMEOUT_S = 30.0  # the tunnel comes up a few seconds after hbcored
 IDLE_TIMEOUT_S = 15.0  # stop waiting for the other nodes once no group has been starting or stopping for this long
@@ -162,9 +162,9 @@ async def _terminate(on_progress: ProgressCallback, timeout_s: float) -> None:
 
 
 async def _wait_until_settled(peer: ApiClient, before: ClusterStatus, *, safe: bool, deadline: float) -> ClusterStatus:
-    """Poll `peer` until the stopped node's groups run elsewhere, and return its last status.
+    """Follow `peer` until the stopped node's groups run elsewhere, and return its last status.
 
-    Polling also ends at `deadline`, in monotonic seconds, or when no group has been starting or stopping for a while.
+    The wait also ends at `deadline`, in monotonic seconds, or when no group has been starting or stopping for a while.
     `safe` is True if no outage was predicted.
     """
     last_active = time.monotonic()
@@ -180,7 +180,7 @@ async def _wait_until_settled(peer: ApiClient, before: ClusterStatus, *, safe: b
         outage = not safe and noticed and not elsewhere
         if now > min(deadline, last_active + (OUTAGE_TIMEOUT_S if outage else IDLE_TIMEOUT_S)):
             return status
-        await asyncio.sleep(PEER_POLL_S)
+        await peer.await_change()
 
 
 def _list_running_groups(status: ClusterStatus) -> set[str]:

@@ -9,7 +9,7 @@ from itertools import pairwise
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change import commit_checks
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file
-from hbcore.admin.change.rollout import POLL_INTERVAL_S, Rollout, version_from_ref
+from hbcore.admin.change.rollout import Rollout, version_from_ref
 from hbcore.admin.check import members
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
@@ -56,12 +56,13 @@ def _await_inspection(digest: int) -> list[Alarm]:
     """Return the daemon's alarms once it has seen these files; none if it fails to, which a reload may repair."""
     deadline = time.monotonic() + INSPECTION_TIMEOUT_S
     with contextlib.suppress(ControlError):
-        while time.monotonic() < deadline:
+        for _ in local_daemon.watch_changes():
             status = local_daemon.get_status()
             node = next(node for node in status.nodes if node.name == status.node)
             if digest in (node.edited_files, version_from_ref(node.config_version).digest):
                 return status.alarms
-            time.sleep(POLL_INTERVAL_S)
+            if time.monotonic() > deadline:
+                break
     return []
 
 

@@ -14,7 +14,6 @@ from hbcore.model.keys import RELOAD_RESULT_CODES, RELOADED_CODE
 from hbcore.paths import get_runtime_dir
 
 RELOAD_TIMEOUT_S = 20.0
-POLL_INTERVAL_S = 0.05
 
 
 async def reload_authkeys() -> str:
@@ -35,7 +34,7 @@ async def reload_authkeys() -> str:
                     for event in await client.get_events(began_at, 1000):
                         if event.node == local_node and event.code in RELOAD_RESULT_CODES:
                             return "" if event.code == RELOADED_CODE else event.text
-                    await asyncio.sleep(POLL_INTERVAL_S)
+                    await client.await_change()
     except TimeoutError:
         return format_message("reload-unconfirmed", seconds=f"{RELOAD_TIMEOUT_S:g}")
     except (ControlError, OSError) as error:

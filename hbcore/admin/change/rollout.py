@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, S
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from functools import partial
+from itertools import dropwhile
 from pathlib import Path
 from typing import TypeVar
 
@@ -21,8 +22,9 @@ import msgspec
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.transition import Transition
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
-from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
-from hbcore.api.errors import RETRYABLE_ERRORS
+from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, connect
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.methods import require_role
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.actions import UNDO_VERB, Action, PlannedEffect
@@ -37,7 +39,7 @@ from hbcore.api.schema.replication import (
     NodeChange,
     ValidateConfigResult,
 )
-from hbcore.api.schema.status import ClusterStatus, GroupStatus, VersionRef
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, NodeStatus, VersionRef
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
@@ -54,7 +56,7 @@ from hbcore.tunnel.protocol import node_socket_path
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
 START_TIMEOUT_S = 1200.0  # for a stop, and then a service's default start timeout
 REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
-POLL_INTERVAL_S = 0.05
+POLL_INTERVAL_S = 0.05  # for what the local status does not show: a tunnel, a load balancer or the links of a peer
 EDIT_NOTICE_S = 3.0  # for a peer to notice files that were just copied to it
 FETCH_TIMEOUT_S = 5.0  # for the peers to fetch a version that was committed only here
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
@@ -189,10 +191,11 @@ class Rollout:
         existing = tuple(change for change in changes if change.subject in moved)
         action = Action(verb=UNDO_VERB, undo_id=encode_record(UndoRecord(existing)), reason=reason)
         deadline = time.monotonic() + EFFECT_TIMEOUT_S
-        while existing and (refusal := local_daemon.call(lambda client: client.execute_action(action)).plan.refusal):
+        for _ in local_daemon.watch_changes() if existing else ():
+            if (refusal := local_daemon.call(lambda client: client.execute_action(action)).plan.refusal) is None:
+                return
             if refusal.code != "cannot-move" or time.monotonic() > deadline:  # the target may still be probing
                 raise ControlError.from_message(refusal)
-            time.sleep(5 * POLL_INTERVAL_S)
 
     def forecast(self, proposed: ProposedGroups, *, wait: bool, admit_only: bool = False) -> list[PlannedEffect]:
         """Return the stops, moves and starts that loading these groups would cause, as the local daemon predicts.
@@ -207,14 +210,13 @@ class Rollout:
         """
         params = ForecastParams(groups=msgspec.msgpack.encode(proposed), admit_only=admit_only)
         began_s = time.monotonic()
-        while True:
+        for _ in local_daemon.watch_changes():
             try:
                 effects = local_daemon.query(lambda client: client.forecast_config(params))
                 break
             except ControlError as error:
                 if not wait or time.monotonic() - began_s >= ADMISSION_WAITS_S.get(error.code, 0.0):
                     raise
-            time.sleep(POLL_INTERVAL_S)
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
     def await_started(
@@ -233,7 +235,9 @@ class Rollout:
         """
         began_s = time.monotonic()
         progress_due_s = PROGRESS_DELAY_S
-        while (group := (status := local_daemon.get_status()).find_group(name)) is not None:
+        for _ in local_daemon.watch_changes():
+            if (group := (status := local_daemon.get_status()).find_group(name)) is None:
+                break
             events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
             if (failure := find_start_failure(events, name, self._earlier_events, dropped)) is not None:
@@ -261,7 +265,6 @@ class Rollout:
             if waited_s >= progress_due_s:
                 progress_due_s += PROGRESS_INTERVAL_S
                 report_progress(describe_start_progress(status, group, waited_s))
-            time.sleep(POLL_INTERVAL_S)
         raise ControlError("group-not-started", group=name, state="unknown", reason="")
 
     def _is_reconciled(self, status: ClusterStatus, group: GroupStatus) -> bool:
@@ -280,12 +283,13 @@ class Rollout:
     def await_removed(self, name: str) -> None:
         """Wait until a removed group has stopped on all nodes that are up. Raises ControlError if it does not."""
         deadline = time.monotonic() + TRANSITION_TIMEOUT_S
-        while (group := self._fetch_group(name)) is not None:
+        for _ in local_daemon.watch_changes():
+            if (group := self._fetch_group(name)) is None:
+                return
             if group.state in ("blocked", "maintenance") or time.monotonic() > deadline:
                 raise ControlError(
                     "group-not-stopped", group=group.display_name, state=group.state, reason=_format_reasons(group)
                 )
-            time.sleep(POLL_INTERVAL_S)
 
     def await_directors(self, file: str) -> None:
         """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.
@@ -458,37 +462,46 @@ class Rollout:
         """
         deadline = time.monotonic() + RELOAD_TIMEOUT_S
         check_at = time.monotonic() + PROGRESS_DELAY_S
-        for node in (self.local_node, *self.peers, *self.detached):
-            while not self._has_loaded(node, version, expected.get(node)):
-                if time.monotonic() > deadline:
-                    raise ControlError("config-load-timeout", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
-                if time.monotonic() > check_at:
-                    check_at = time.monotonic() + PROGRESS_DELAY_S
-                    self._raise_if_refused(node)
-                time.sleep(POLL_INTERVAL_S)
+        waiting = [self.local_node, *self.peers, *self.detached]
+        for _ in local_daemon.watch_changes():
+            if not (waiting := self._list_not_loaded(waiting, version, expected)):
+                return
+            if time.monotonic() > deadline:
+                raise ControlError("config-load-timeout", node=waiting[0], seconds=f"{RELOAD_TIMEOUT_S:g}")
+            if time.monotonic() > check_at:
+                check_at = time.monotonic() + PROGRESS_DELAY_S
+                self._raise_if_refused(waiting[0])
 
     def await_fetched(self, version: ConfigVersion, nodes: Sequence[str]) -> bool:
         """True if the `nodes`, which were not sent the version, run it within FETCH_TIMEOUT_S."""
         deadline = time.monotonic() + FETCH_TIMEOUT_S
-        while not all(self._has_loaded(node, version, None) for node in nodes):
-            if time.monotonic() > deadline:
-                return False
-            time.sleep(POLL_INTERVAL_S)
-        return True
+        for _ in local_daemon.watch_changes():
+            if not (nodes := self._list_not_loaded(nodes, version, {})) or time.monotonic() > deadline:
+                break
+        return not nodes
 
-    def _has_loaded(self, name: str, version: ConfigVersion, expected: ValidateConfigResult | None) -> bool:
+    def _list_not_loaded(
+        self, names: Sequence[str], version: ConfigVersion, expected: Mapping[str, ValidateConfigResult]
+    ) -> list[str]:
+        """Return `names` from the first node that is up and does not run the version yet."""
+        try:
+            nodes = {node.name: node for node in local_daemon.get_status().nodes}
+        except ControlError:  # the daemon is reloading
+            return list(names)
+        return list(dropwhile(lambda name: self._has_loaded(nodes[name], version, expected.get(name)), names))
+
+    def _has_loaded(self, node: NodeStatus, version: ConfigVersion, expected: ValidateConfigResult | None) -> bool:
         """True if the node runs the version, or has gone down."""
         try:
-            node = next(node for node in local_daemon.get_status().nodes if node.name == name)
             if node.state == "offline":
-                self._raise_if_down(name)
+                self._raise_if_down(node.name)
             running = version_from_ref(node.config_version)
             if running != version:
                 return running.number > version.number and _is_in_local_history(running)
             if expected is None:
                 return True
             is_equal = node.config_digest == expected.config_digest
-            return is_equal and self.fetch_status(name).local_settings == expected.settings
+            return is_equal and self.fetch_status(node.name).local_settings == expected.settings
         except NodeWentDownError:
             return True
         except ControlError:  # a daemon is reloading
@@ -585,11 +598,12 @@ def _is_in_local_history(version: ConfigVersion) -> bool:
 def _await_files(name: str, digest: int) -> bool:
     """True if the node's heartbeats show, within EDIT_NOTICE_S, that its shared files have this digest."""
     deadline = time.monotonic() + EDIT_NOTICE_S
-    while time.monotonic() < deadline:
+    for _ in local_daemon.watch_changes():
         node = next(node for node in local_daemon.get_status().nodes if node.name == name)
         if digest == (node.edited_files or version_from_ref(node.config_version).digest):
             return True
-        time.sleep(POLL_INTERVAL_S)
+        if time.monotonic() > deadline:
+            break
     return False
 
 

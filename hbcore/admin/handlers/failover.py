@@ -367,15 +367,15 @@ def _build_repin(pin: LocationOverride) -> Action | None:
 def _await_rest(name: str) -> ClusterStatus:
     """Return the status once a group runs, or the cluster has given up recovering it from a failed move."""
     began = active_at = time.monotonic()
-    while True:
+    for _ in local_daemon.watch_changes():
         status = local_daemon.get_status()
         state = _get_group(status, name).state
         now = time.monotonic()
         if state in ("starting", "stopping"):
             active_at = now
         if state == "started" or now - active_at > RECOVERY_PAUSE_S or now - began > MOVE_TIMEOUT_S:
-            return status
-        time.sleep(RETRY_INTERVAL_S)
+            break
+    return status
 
 
 def _plan_move(group: str, node: str) -> ActionPlan:

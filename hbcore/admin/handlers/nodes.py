@@ -49,7 +49,6 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND
 
 SETTLE_TIMEOUT_S = 30.0  # for the remaining nodes to reconnect after a step
-POLL_INTERVAL_S = 0.1
 
 _Step = tuple[FileContents, NodeEdit]
 
@@ -405,12 +404,13 @@ def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
         ControlError: A peer that is up did not reconnect within `SETTLE_TIMEOUT_S`.
     """
     deadline = time.monotonic() + SETTLE_TIMEOUT_S
-    while missing := set(cluster.peers) - _query_connected_nodes():
+    for _ in local_daemon.watch_changes():
+        if not (missing := set(cluster.peers) - _query_connected_nodes()):
+            break
         if time.monotonic() > deadline:
             if missing <= _query_offline_nodes():  # quorum may now depend on the next step, or on the new node
                 break
             raise ControlError("node-list-not-loaded", nodes=", ".join(sorted(missing)))
-        time.sleep(POLL_INTERVAL_S)
     _sleep_deadtime(config_dir)
 
 

@@ -352,7 +352,7 @@ def test_higher_version_counts_as_loaded_only_if_it_is_a_descendant(
     node.name = "n1"
     status = Mock(node="n1", nodes=[node], groups=[])
     monkeypatch.setattr(local_daemon, "get_status", Mock(return_value=status))
-    assert Rollout(store.config_dir, status)._has_loaded("n1", awaited, None) is not has_diverged
+    assert Rollout(store.config_dir, status)._has_loaded(status.nodes[0], awaited, None) is not has_diverged
 
 
 def test_preview_stays_valid_if_a_peer_goes_down(store: VersionStore) -> None:
