@@ -7,7 +7,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, check_trial, dependent_storage, hazards, local_change, two_versions
+from hbcore.admin.change import (
+    changeset,
+    check_trial,
+    commit,
+    dependent_storage,
+    hazards,
+    local_change,
+    preparation,
+    two_versions,
+    verification,
+)
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file
@@ -51,17 +61,17 @@ def plan_file_change(
         after: The new contents by file name, including any new secret files.
         ha_cf: How the peers change their own ha.cf. It is required if `after` changes that file.
         edited: See `Changeset.edited`.
-        policy: See `changeset.prepare`.
+        policy: See `preparation.prepare`.
         restore: See `Changeset.restore`.
         names_homes: See `Changeset.names_homes`.
         try_checks: Refuse a new health check that fails on its running service; see `check_trial`.
 
     Raises:
-        ControlError: See `changeset.prepare`.
+        ControlError: See `preparation.prepare`.
     """
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
-        prepared = changeset.prepare(
+        prepared = preparation.prepare(
             context.config_dir,
             context.store,
             before,
@@ -227,7 +237,7 @@ def _apply_in_two_steps(
             raise ControlError.from_message(result.refusal)
         on_progress(make_message("review-timing-second"))
         change = HaCfChange(edits=[build_sync_edit(decode_file(after), TIMERS)], continues=True)
-        last_step = changeset.prepare(context.config_dir, context.store, first_step.after, after, ha_cf=change)
+        last_step = preparation.prepare(context.config_dir, context.store, first_step.after, after, ha_cf=change)
         if last_step.has_errors:
             raise ControlError("review-refused")
         if last_step.transition and last_step.transition.find_intermediate_timing():  # a node has missed the first step
@@ -247,7 +257,7 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
         except ControlError as error:
             return ApplyResult(changed=True, refusal=make_message("change-incomplete", reason=error.coded))
     elif draft.needs_commit:
-        version = draft.write(context.command, context.reason, context.user)
+        version = commit.write(draft, context.command, context.reason, context.user)
     undo_id = str(version.number) if draft.needs_commit and draft.undo_record else ""
     if (rollout := draft.rollout) is None:
         result = _load_locally(draft, version, on_progress, wait=context.wait)
@@ -260,11 +270,11 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
             rollout.begin_commit()
             for node in reversed(draft.transition.stale_nodes):  # this node last, as its tunnel may restart
                 rollout.request_load(node)
-        draft.await_loaded(version)
+        verification.await_loaded(draft, version)
         loaded_on = [*rollout.peers, *rollout.detached, rollout.local_node]
         rollout.restore_locations(draft.restore, context.reason)
         if context.wait:
-            draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))
+            verification.verify(draft, lambda text: on_progress(Message(code="waiting", text=text)))
     except ControlError as error:
         refusal = error.message
     messages = _describe_result(draft, version, loaded_on)
@@ -318,7 +328,7 @@ def _load_locally(
             loaded_on = [daemon.local_node]
             if wait and daemon.await_fetched(version, peers):
                 loaded = msgspec.structs.replace(draft, rollout=daemon)
-                loaded.verify(lambda text: on_progress(Message(code="waiting", text=text)))
+                verification.verify(loaded, lambda text: on_progress(Message(code="waiting", text=text)))
         except ControlError as error:
             refusal = error.message
     messages = [*_describe_result(draft, version, loaded_on), make_message("review-next")]

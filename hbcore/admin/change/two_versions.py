@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from hbcore.admin.change import identities, unloaded_edits
+from hbcore.admin.change import commit, identities, unloaded_edits
 from hbcore.admin.change.changeset import Changeset, EditPolicy, is_host_config
 from hbcore.admin.change.rollout import Rollout, version_from_ref
 from hbcore.admin.dispatch import AdminContext
@@ -96,7 +96,7 @@ def extend_preview(preview: DraftResult, draft: Changeset) -> DraftResult:
 
 
 def commit_first(draft: Changeset, context: AdminContext) -> ConfigVersion:
-    """Commit the version that omits the groups concerned. Raises ControlError like `Changeset.write`."""
+    """Commit the version that omits the groups concerned. Raises ControlError like `commit.write`."""
     draft.require_current()
     if not draft.superseded and set(draft.concerned) <= set(draft.resumed):  # an interrupted command has done so
         return draft.parent
@@ -112,7 +112,7 @@ def commit_first(draft: Changeset, context: AdminContext) -> ConfigVersion:
         lost_number=draft.lost_number,
         omitted=draft.concerned,
     )
-    return first.write(context.command, context.reason, context.user)
+    return commit.write(first, context.command, context.reason, context.user)
 
 
 def commit_second(draft: Changeset, first: ConfigVersion, context: AdminContext) -> ConfigVersion:
@@ -128,7 +128,7 @@ def commit_second(draft: Changeset, first: ConfigVersion, context: AdminContext)
     second = replace(draft, parent=first, validations=validations, lost_number=0)
     try:
         second.require_admission()
-        return second.write(context.command, context.reason, context.user)
+        return commit.write(second, context.command, context.reason, context.user)
     except ControlError:
         # If all nodes have loaded the same edited files, they commit them by themselves once the groups have stopped.
         head = draft.store.read_committed()

@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon, service
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, commit, preparation, verification
 from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file, read_last_node_change
 from hbcore.admin.change.rollout import Rollout
@@ -86,7 +86,7 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     # A rebuilt node of a pair is listed already. Adding it commits nothing, so its absence cannot cause a conflict.
     is_rejoin = isinstance(request, AddNode) and change.after == change.current and len(_list_nodes(change.after)) == 2
     drafts = [
-        changeset.prepare(
+        preparation.prepare(
             context.config_dir,
             context.store,
             change.current,
@@ -359,7 +359,7 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
         # node would run no groups.
         needs_quorum = index == 0 or bool(step_edit.add)
         try:
-            step = changeset.prepare(
+            step = preparation.prepare(
                 config_dir,
                 context.store,
                 change.steps[index - 1][0] if index else change.current,
@@ -372,9 +372,9 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
                 step.require_ha_cf_loaded()  # the daemons do not check their links when the voters change
             if step.rollout is not None and step_edit.add:  # a node may have gone down since the previous step
                 _check_preconditions(step.rollout, change.edit, restored="" if change.edit.add else step_edit.add)
-            committed = step.write(context.command, context.reason, context.user)
+            committed = commit.write(step, context.command, context.reason, context.user)
             version = committed.number
-            step.await_loaded(committed)
+            verification.await_loaded(step, committed)
             if step.rollout is not None:
                 _wait_until_settled(step.rollout, config_dir)
         except ControlError as error:
@@ -391,10 +391,10 @@ def _roll_back(context: AdminContext, majority_texts: FileContents) -> None:
     _sleep_deadtime(context.config_dir)  # so that a lost node is declared down
     yaml = node_edit.set_majority(decode_file(majority_texts, "hbcore.yaml"), enabled=False)
     before = {**majority_texts, "hbcore.yaml": encode_text(yaml, majority_texts.get("hbcore.yaml"))}
-    step = changeset.prepare(
+    step = preparation.prepare(
         context.config_dir, context.store, context.read_files(), before, node_change=NodeEdit(), needs_quorum=False
     )
-    step.await_loaded(step.write(context.command, context.reason, context.user))
+    verification.await_loaded(step, commit.write(step, context.command, context.reason, context.user))
 
 
 def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:

@@ -20,7 +20,7 @@ PROFILE = "profile: vm\n"
 SECOND = "192.168.100.101"
 # No command can be paused between its forecast and its commit, so this omits the forecast.
 COMMIT_WITHOUT_FORECAST = f"""
-from hbcore.admin.change import changeset
+from hbcore.admin.change import commit, preparation
 from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.paths import get_config_dir
@@ -28,9 +28,9 @@ from hbcore.paths import get_config_dir
 store = VersionStore(get_config_dir())
 before = store.read_files()
 after = before | dict(haresources=before["haresources"] + b"node2 {SECOND}/24 db\\n")
-draft = changeset.prepare(store.config_dir, store, before, after)
+draft = preparation.prepare(store.config_dir, store, before, after)
 try:
-    draft.write("test")
+    commit.write(draft, "test")
 except ControlError as error:
     print(error.code)
 """

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset, commit_checks, staging, two_versions
+from hbcore.admin.change import changeset, commit_checks, preparation, staging, two_versions
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.new_config import create_files
@@ -68,7 +68,7 @@ def judge_command(
     files = store.read_files()
     after = {**files, "haresources": haresources.encode(), "hbcore.yaml": yaml.encode()}
     try:
-        draft = changeset.prepare(store.config_dir, store, files, after, local_only=local_only)
+        draft = preparation.prepare(store.config_dir, store, files, after, local_only=local_only)
     except ControlError as error:
         return error.code
     assert not draft.has_errors, draft.validations

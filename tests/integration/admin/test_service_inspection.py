@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.change import changeset
+from hbcore.admin.change import preparation
 from hbcore.admin.change.adoption import build_inspection
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.check.preflight import get_local_node_name
@@ -72,7 +72,7 @@ def test_local_change_says_that_it_adopts_nothing(tmp_path: Path) -> None:
 def test_concurrent_change_is_noticed_before_anything_is_written(tmp_path: Path) -> None:
     context = write_group(tmp_path, "db", "echo $1")
     before = context.read_files()
-    draft = changeset.prepare(tmp_path, context.store, before, {**before, "haresources": b""}, local_only=True)
+    draft = preparation.prepare(tmp_path, context.store, before, {**before, "haresources": b""}, local_only=True)
     draft.require_current()
     (tmp_path / "haresources").write_text("b db::other\n")
     with pytest.raises(ControlError) as raised:

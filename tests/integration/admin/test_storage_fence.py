@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.change import changeset
+from hbcore.admin.change import preparation
 from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext, run_query
@@ -57,7 +57,7 @@ def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group
     before = context.read_files()
     after = {**before, "hbcore.yaml": f"schema: 1\nfencing:\n{devices}{groups}".encode()}
     with pytest.raises(ControlError) as raised:
-        changeset.prepare(context.config_dir, context.store, before, after)
+        preparation.prepare(context.config_dir, context.store, before, after)
     assert raised.value.code == "fence-storage-in-use"
 
 

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset, file_change, staging, version_sync
+from hbcore.admin.change import changeset, commit, file_change, preparation, staging, verification, version_sync
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext
@@ -237,7 +237,7 @@ def test_witness_commits_locally_only_if_it_could_not_start_otherwise(store: Ver
     def prepare() -> changeset.Changeset:
         files = store.read_files()
         before = {**store.read_committed().files, "ha.cf": files["ha.cf"]}
-        return changeset.prepare(store.config_dir, store, before, files, local_only=True, edited=files)
+        return preparation.prepare(store.config_dir, store, before, files, local_only=True, edited=files)
 
     (store.config_dir / "haresources").write_text("n2 10.0.0.1/24/lo\n")
     with pytest.raises(ControlError) as refusal:
@@ -254,7 +254,7 @@ def test_witness_does_not_commit_after_losing_the_only_current_server(store: Ver
     validations = {"n1": Mock(ValidateConfigResult, version=version, ha_cf_diff=[])}
     after = {**head.files, "haresources": b"n2 10.0.0.1/24/lo\n"}
     with pytest.raises(ControlError) as refusal:
-        changeset.Changeset(store, head.files, after, rollout, validations, parent=head.ref).write("edit")
+        commit.write(changeset.Changeset(store, head.files, after, rollout, validations, parent=head.ref), "edit")
     assert refusal.value.code == "review-outcome-unknown" and store.read_committed() == head
 
 
@@ -279,7 +279,7 @@ def test_local_command_does_not_commit_manual_edits(store: VersionStore) -> None
     (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
     files = store.read_files()
     with pytest.raises(ControlError) as refusal:
-        changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
+        preparation.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
     assert refusal.value.code == "config-has-edits"
 
 
@@ -298,7 +298,7 @@ def test_commit_after_a_command_has_read_the_files_is_no_manual_edit(store: Vers
     files = store.read_files()
     commit_change(store)
     with pytest.raises(ControlError) as refusal:
-        changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
+        preparation.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
     assert refusal.value.code == "config-changed-here"
 
 
@@ -330,9 +330,10 @@ def test_forced_local_apply_continues_without_a_lost_version(
     get_state_dir().mkdir()
     node_state.save(get_state_dir(), StoredState(newest_version=ConfigVersion(5)))
     daemon = Mock(local_node="n1", peers=[], status=Mock(nodes=[]))
-    monkeypatch.setattr(changeset, "find_daemon", Mock(return_value=daemon))
+    for module in (changeset, preparation):
+        monkeypatch.setattr(module, "find_daemon", Mock(return_value=daemon))
     verify = Mock()
-    monkeypatch.setattr(changeset.Changeset, "verify", verify)
+    monkeypatch.setattr(verification, "verify", verify)
     digest = store.read_committed().ref.digest
     plan = plan_apply(
         ApplyFiles(directory="", files={}, force=True), AdminContext(config_dir=store.config_dir, local_only=True)
