@@ -45,6 +45,13 @@ from tests.support.config.profiles import assemble
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/reference/hbcore.yaml.md"
+OPTION_LINKS = {
+    "stale_data": "[DRBD](drbd.md#stale_data)",
+    "disk_claim": "[Shared disks](storage.md#shared-disks)",
+    "hidden_files": "[Hidden files](storage.md#hidden-files)",
+    "late_mount": "[Storage order](storage.md#storage-order)",
+    "local_data": "[The data of a database](profiles.md#the-data-of-a-database)",
+}
 TEMPLATE = Path(__file__).with_suffix(".md.in")
 KEY_COLUMNS = ("Key", "Value", "Default", "Description")
 VALUE_COLUMNS = ("Value", "Description")
@@ -217,11 +224,13 @@ def _render_guard_table() -> str:
 
 
 def _describe_option(option: GroupOption) -> tuple[str, str, str]:
-    """Return the cells of a group option. They link to its section, if the template has one."""
+    """Return the cells of a group option. They link to its section, in the template or on another page."""
     text = format_message(option.help_code)
     description = text[0].upper() + text[1:]
     if f"# {option.key}\n" in TEMPLATE.read_text():
         description += f". See [`{option.key}`](#{option.key})"
+    elif link := OPTION_LINKS.get(option.key):
+        description += f". See {link}"
     return _format_literals(option.forms), f"`{option.default}`" if option.default else "see description", description
 
 
