@@ -150,7 +150,7 @@ class ProgressTracker(Struct):
         return change.may_be_down or GroupRunState.STARTING in run_states
 
     def _list_live_reports(self, state: EngineState, group: Group) -> list[GroupReport]:
-        return [report for node, report in state.peer_reports(group).items() if node in self._live]
+        return [report for node, report in state.reports.of(group).items() if node in self._live]
 
     def _note_interruptions(self, state: EngineState) -> None:
         for group in state.groups.values():

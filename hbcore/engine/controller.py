@@ -326,7 +326,9 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
     A group that has been stopped or removed does not resume either.
     """
-    has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
+    has_had_other_owner = any(
+        report.epoch > group.ownership.epoch for report in state.reports.live(group, now_ns).values()
+    )
     # If none of its resources runs, a newer version delays it as it would a start.
     must_wait = group.lifecycle.busy or (group.lifecycle.stopped and state.is_outdated)
     must_stop = has_had_other_owner or not state.is_wanted(group.name)
@@ -413,7 +415,7 @@ def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node has a stray copy of an exclusive group that the cluster runs on another node."""
     if not group.exclusive or not group.lifecycle.is_stray:
         return False
-    report = state.peer_reports(group).get(state.running_node(group.name, now_ns))
+    report = state.reports.of(group).get(state.running_node(group.name, now_ns))
     return report is not None and not report.stray
 
 

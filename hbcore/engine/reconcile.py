@@ -124,7 +124,7 @@ def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     if state.maintenance_of(group.name) is not None:
         return False
-    run_states = {report.state for report in state.live_reports(group, now_ns)}
+    run_states = {report.state for report in state.reports.live(group, now_ns).values()}
     return run_states.isdisjoint((*ACTIVE_STATES, GroupRunState.UNKNOWN))
 
 
@@ -171,7 +171,7 @@ def _is_restarting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group is starting on a live node, or has yet to apply a change there."""
     if not group.is_applied or group.lifecycle.run_state is GroupRunState.STARTING:
         return True
-    reports = state.live_reports(group, now_ns)
+    reports = state.reports.live(group, now_ns).values()
     return any(report.state is GroupRunState.STARTING or report.digest == NOT_APPLIED for report in reports)
 
 

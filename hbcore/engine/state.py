@@ -18,6 +18,7 @@ from hbcore.engine.membership import off
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
+from hbcore.engine.membership.reports import REACHABLE_STATES, PeerReports, definition_differs
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import CATCH_UP_HEARTBEATS, OverrideSet
 from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
@@ -29,7 +30,6 @@ from hbcore.model.heartbeat import (
     NOT_APPLIED,
     AlarmFlag,
     Connectivity,
-    GroupReport,
     GroupRunState,
     InterfaceInfo,
     NodeMode,
@@ -62,7 +62,6 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 
-REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
@@ -240,6 +239,10 @@ class EngineState:
         return peer
 
     @property
+    def reports(self) -> PeerReports:
+        return PeerReports(self.node_name, self.peers)
+
+    @property
     def pulse_started_ns(self) -> int:
         """When pulse started listening. Each `PeerView` has the same copy, from which it measures the first silence."""
         return next(iter(self.peers.values())).pulse_started_ns
@@ -380,7 +383,7 @@ class EngineState:
         """
         if not (group.exclusive or group.frozen) or group.holds_lease:
             return []
-        reports = self.peer_reports(group).items()
+        reports = self.reports.of(group).items()
         holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
         if holders:
             return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
@@ -392,7 +395,7 @@ class EngineState:
         """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
         return [
             name
-            for name, peer_report in self.peer_reports(group).items()
+            for name, peer_report in self.reports.of(group).items()
             if peer_report.state in ACTIVE_STATES
             and not off.permits(self, self.peers[name], Purpose.TAKE_OVER, now_ns, group)
         ]
@@ -468,44 +471,9 @@ class EngineState:
         """Return the lifetime (`valid_lft`) of a peer's non-exclusive addresses."""
         return address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns)) * SECOND
 
-    def next_epoch(self, group: Group) -> int:
-        """Return an epoch higher than this node's and than any that a peer has reported."""
-        return max([group.ownership.epoch, *(report.epoch for report in self.peer_reports(group).values())]) + 1
-
-    def live_reports(self, group: Group, now_ns: int) -> list[GroupReport]:
-        """Return the live peers' latest reports of the group."""
-        live_peers = self.live_peers(now_ns)
-        return [report for node, report in self.peer_reports(group).items() if node in live_peers]
-
-    def peer_reports(self, group: Group) -> dict[str, GroupReport]:
-        """Return each peer's latest report on the group, by node name. Peers without one are omitted."""
-        reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}
-        return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
-
-    def live_run_states(self, group: Group, now_ns: int) -> dict[str, GroupRunState]:
-        """Return the group's state on this node and on each live peer that reports it, by node name."""
-        live = self.live_peers(now_ns)
-        states = {name: report.state for name, report in self.peer_reports(group).items() if name in live}
-        return {self.node_name: group.lifecycle.run_state, **states}
-
     def is_assigned_to_peer(self, group: Group) -> bool:
         """True in two-node mode if this node's own record says that the group has had an owner, and is not its own."""
         return not self.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
-
-    def blocked_nodes(self, group: Group) -> list[str]:
-        """Return the nodes, possibly including this one, that have given up stopping the group."""
-        peers = [node for node, report in self.peer_reports(group).items() if report.is_blocked]
-        return [self.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
-
-    def has_failed_earlier(self, node: str, group: Group) -> bool:
-        """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.
-
-        Such a node may take the group over, but the group does not fail back to it automatically.
-        """
-        if node == self.node_name:
-            return group.lifecycle.failed_earlier
-        peer_report = self.peers[node].group_report(group.wire_id)
-        return peer_report is not None and peer_report.failed_earlier
 
     def peer_history(self, group: Group) -> PeerGroupHistory:
         """Return the history of the peer's reports on the group. Two-node mode only."""
@@ -710,10 +678,6 @@ class EngineState:
         check = self.connectivity.get(group.environment.ping_target)
         return Connectivity.NONE if check is None else check.connectivity(now_ns)
 
-    def has_definition_mismatch(self, group: Group) -> bool:
-        """True if any peer defines the group differently or not at all."""
-        return any(definition_differs(peer, group) for peer in self.peers.values())
-
     def note_version(self, version: ConfigVersion) -> None:
         """Record that some node has committed `version`."""
         if version.number > max(self.config.version.number, self.config_sync.newest.number):
@@ -786,7 +750,7 @@ class EngineState:
         group = self.groups[name]
         if group.phase is GroupPhase.RUNNING or (group.phase is GroupPhase.RECOVERING and group.lifecycle.has_started):
             return self.node_name
-        for node, peer_report in self.peer_reports(group).items():
+        for node, peer_report in self.reports.of(group).items():
             started = peer_report.ownership is OwnershipState.HOLDS and peer_report.state is GroupRunState.STARTED
             if started and self.peers[node].state(now_ns) in REACHABLE_STATES:
                 return node
@@ -901,11 +865,3 @@ class EngineState:
             self.has_compared_homes,
             self.overrides.is_lost,
         )
-
-
-def definition_differs(peer: PeerView, group: Group) -> bool:
-    """True if the peer has not applied this node's definition of the group. False until it has sent a report."""
-    if not peer.report.groups and not peer.report.config_digest:
-        return False
-    peer_report = peer.group_report(group.wire_id)
-    return peer_report is None or peer_report.digest != group.digest

@@ -393,7 +393,7 @@ def _add_unknown_state_alarm(
     """Raise an alarm if a peer does not know the group's state. One that is lost or joining is reported as such."""
     if not state.uses_majority or inputs.config.progress.excuses(group.name):
         return
-    for node, report in state.peer_reports(group).items():
+    for node, report in state.reports.of(group).items():
         peer = state.peers[node]
         is_member = peer.state(now_ns) is PeerState.TWO_WAY and peer.report.mode is not NodeMode.JOINING
         if is_member and report.state is GroupRunState.UNKNOWN:
@@ -430,7 +430,7 @@ def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: 
     display_name = group.definition.display_name
     locked_out = [peer.name for peer in state.peers.values() if off.has_outlived_lockout(state, peer, group)]
     # A contest ends only with two-way contact, which a peer that has rebooted meanwhile does not have at once.
-    is_held = any(report.ownership is OwnershipState.HOLDS for report in state.peer_reports(group).values())
+    is_held = any(report.ownership is OwnershipState.HOLDS for report in state.reports.of(group).values())
     if group.ownership.contested and is_held and not locked_out:
         alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := [node for node in _running_nodes(state, group, now_ns) if node not in locked_out]) > 1:
@@ -438,7 +438,9 @@ def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: 
     if group.failback.manual:
         alarm("why-failback-damped", name, group=display_name, preferred_node=state.failback_node(group))
     live = (state.node_name, *state.live_peers(now_ns))
-    if failed := [node for node in group.definition.prefer if node in live and state.has_failed_earlier(node, group)]:
+    if failed := [
+        node for node in group.definition.prefer if node in live and state.reports.has_failed_earlier(node, group)
+    ]:
         alarm("alarm-failed-earlier", name, group=display_name, nodes=abbreviate_names(failed))
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
@@ -501,7 +503,7 @@ def _add_overdue_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
     A group that is stopped, failed or blocked on every node is critical at once, without this alarm.
     """
     run_states = {group.lifecycle.run_state}
-    run_states.update(report.state for report in state.live_reports(group, now_ns))
+    run_states.update(report.state for report in state.reports.live(group, now_ns).values())
     is_changing = not run_states.isdisjoint((GroupRunState.STARTING, GroupRunState.STOPPING))
     is_pending = GroupRunState.STARTED not in run_states and (is_changing or GroupRunState.UNKNOWN in run_states)
     if not is_pending or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
@@ -569,7 +571,7 @@ def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     An exclusive group also counts while it is starting, stopping or blocked.
     """
     running = ACTIVE_STATES if group.exclusive else (GroupRunState.STARTED,)
-    states = {node: r.state for node, r in state.peer_reports(group).items() if not state.peers[node].is_late(now_ns)}
+    states = {node: r.state for node, r in state.reports.of(group).items() if not state.peers[node].is_late(now_ns)}
     states[state.node_name] = group.lifecycle.run_state
     return sorted(node for node, run_state in states.items() if run_state in running)
 
@@ -611,7 +613,7 @@ def _locate_config_mismatch(state: EngineState) -> str:
     lines = [
         f"{g.definition.location.file}:{g.definition.location.line}"
         for g in state.groups.values()
-        if state.has_definition_mismatch(g)
+        if state.reports.has_definition_mismatch(g)
     ]
     local_ids = {group.wire_id for group in state.groups.values()}
     peer_has_more = any(not local_ids.issuperset(peer.group_reports) for peer in state.peers.values())

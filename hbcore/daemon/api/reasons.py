@@ -94,7 +94,7 @@ def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple
 
 
 def get_group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> GroupState:
-    reports = state.peer_reports(group)
+    reports = state.reports.of(group)
     peer_unknown = group.lifecycle.run_state is GroupRunState.STOPPED and any(
         r.state is GroupRunState.UNKNOWN for r in reports.values()
     )
@@ -134,7 +134,7 @@ def group_message_args(
         "replica_node": state.node_name,
         "partner_node": next((node for node in group.definition.prefer if node != state.node_name), "-"),
         "previous_owner": group.election.vote or group.election.unlisted_node or peer,
-        "blocked": abbreviate_names(state.blocked_nodes(group)) or "-",
+        "blocked": abbreviate_names(state.reports.blocked_nodes(group)) or "-",
         "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",

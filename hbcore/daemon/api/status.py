@@ -77,11 +77,12 @@ from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, R
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import definition_differs
 from hbcore.engine.policy import eligibility, health, home, interruption, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import EngineState, definition_differs
+from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import MS, SECOND, AcceptedRisk, Resource
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, NodeMode
@@ -476,8 +477,8 @@ def _list_withheld_nodes(
             continue
         if node in standbys:
             withheld.append(node)
-        elif is_planned or not state.has_failed_earlier(node, group):  # the advice must not change with each retry
-            return []
+        elif is_planned or not state.reports.has_failed_earlier(node, group):
+            return []  # the advice must not change with each retry
     return withheld
 
 

@@ -24,7 +24,8 @@ from hbcore.daemon.monitors.writable_mounts import ImpairedMount
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.state import REACHABLE_STATES, EngineState
+from hbcore.engine.membership.reports import REACHABLE_STATES
+from hbcore.engine.state import EngineState
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.model.config import SECOND, AcceptedRisk, FenceDevice
 from hbcore.model.heartbeat import AlarmFlag

@@ -157,7 +157,7 @@ def _has_run_twice(state: EngineState, name: str, peer: str, *, has_yielded: boo
     group = state.groups.get(name)
     if group is None or not group.exclusive or not group.lifecycle.is_managed:
         return False
-    report = state.peer_reports(group).get(peer)
+    report = state.reports.of(group).get(peer)
     return has_yielded or (report is not None and report.state in ACTIVE_STATES and not report.stray)
 
 

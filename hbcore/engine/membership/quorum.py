@@ -60,7 +60,7 @@ def count_voters(state: EngineState, now_ns: int) -> int:
 
 def count_electors(state: EngineState, group: Group, nodes: Iterable[str]) -> int:
     """Return how many of `nodes` could vote on the group now. A node votes only once it knows its local state."""
-    run_states = {node: report.state for node, report in state.peer_reports(group).items()}
+    run_states = {node: report.state for node, report in state.reports.of(group).items()}
     run_states[state.node_name] = group.lifecycle.run_state
     return sum(run_states.get(node, GroupRunState.UNKNOWN) is not GroupRunState.UNKNOWN for node in nodes)
 

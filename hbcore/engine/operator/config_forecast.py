@@ -217,7 +217,7 @@ def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
     group = state.groups[name]
     if group.phase in ACTIVE_PHASES:
         return state.node_name
-    starting = {node for node, report in state.peer_reports(group).items() if report.state is GroupRunState.STARTING}
+    starting = {node for node, report in state.reports.of(group).items() if report.state is GroupRunState.STARTING}
     return state.running_node(name, now_ns) or min(starting & state.live_peers(now_ns), default="")
 
 

@@ -36,7 +36,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     steps, overrides, awaited = [], list[Override](), set[str]()
     for group in dependents.include_related(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
-        states = state.live_run_states(group, now_ns)
+        states = state.reports.live_run_states(group, now_ns)
         if (current is not None and not current.ending) or (
             command.node and command.node != owner and states.get(command.node, SETTLED_STATES[0]) in SETTLED_STATES
         ):
@@ -114,7 +114,7 @@ def require_no_conflict(state: EngineState, command: Command, now_ns: int) -> No
     group = state.groups.get(command.group)
     if group is None or state.maintenance_of(group.name) is None or command.verb in MAINTENANCE_VERBS:
         return
-    blocked = state.live_run_states(group, now_ns).keys() & state.blocked_nodes(group)
+    blocked = state.reports.live_run_states(group, now_ns).keys() & state.reports.blocked_nodes(group)
     if not blocked or command.verb is not CommandVerb.CLEANUP:
         raise CommandRefusedError("group-in-maintenance", group=group.name)
 

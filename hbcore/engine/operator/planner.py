@@ -27,6 +27,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
+from hbcore.engine.membership.reports import definition_differs
 from hbcore.engine.operator import failover, maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
@@ -53,7 +54,7 @@ from hbcore.engine.policy.target_placement import (
     place_groups,
 )
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import STOPPED_STATES, EngineState, definition_differs
+from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.commands import (
     CONSENT_LEVEL,
     MAINTENANCE_VERBS,
@@ -291,7 +292,7 @@ def _build_move_step(
     if code:
         return PlanStep("blocked", group.name, source, target, -1, code, (("node", target),))
     step = PlanStep("move", group.name, source, target)
-    if Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(target, group):
+    if Blocker.PEER_FAILED not in ignore and state.reports.has_failed_earlier(target, group):
         return replace(step, code=MOVE_MAY_FAIL, args=(("node", target),))
     return step
 
@@ -498,7 +499,9 @@ def _choose_alternative(state: EngineState, group: Group, source: str, now_ns: i
 
 def _list_serving(state: EngineState, groups: Iterable[Group], now_ns: int) -> list[str]:
     """Return the groups that serve. One that is recovering may have writes that no other node has received."""
-    return [group.name for group in groups if GroupRunState.STARTED in state.live_run_states(group, now_ns).values()]
+    return [
+        group.name for group in groups if GroupRunState.STARTED in state.reports.live_run_states(group, now_ns).values()
+    ]
 
 
 def _add_homes(state: EngineState, plan: CommandPlan, destinations: Mapping[str, str]) -> CommandPlan:
@@ -1016,8 +1019,8 @@ def _has_failed_locally(group: Group) -> bool:
 
 def _plan_start_retry(state: EngineState, command: Command, group: Group, location: str, now_ns: int) -> CommandPlan:
     """Plan starting a group that no operator has stopped: clear its failures so that it is tried again."""
-    reports = state.peer_reports(group)
-    blocked = state.blocked_nodes(group)
+    reports = state.reports.of(group)
+    blocked = state.reports.blocked_nodes(group)
     if location and is_started_on(state, group, location, now_ns):
         raise CommandRefusedError("already-running", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
@@ -1092,7 +1095,7 @@ def _plan_failure_reset(
     """Plan resetting the group's failures and failback damping, including the start or failback that follows."""
     group = _require_group(state, command)
     steps = []
-    reports = state.peer_reports(group)
+    reports = state.reports.of(group)
     has_failures = any(entry.failures for entry in group.lifecycle.resources)
     if has_failures or _has_failed_locally(group) or group.hooks.failed:
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
@@ -1138,7 +1141,7 @@ def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandP
     are stopped. `group start` clears failures too, but never gives that word.
     """
     group = _require_group(state, command)
-    blocked = state.blocked_nodes(group) if group.exclusive else []
+    blocked = state.reports.blocked_nodes(group) if group.exclusive else []
     confirms_stop = bool(blocked or group.election.unlisted_node)
     plan = _plan_failure_reset(state, command, now_ns, confirms_stop=confirms_stop)
     if blocked:
@@ -1580,7 +1583,7 @@ def _select_returns(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple
             return False
         ranking = future.rank_nodes(group)
         node = targets[group.name]
-        if node not in ranking[: ranking.index(earlier.value)] or state.has_failed_earlier(node, group):
+        if node not in ranking[: ranking.index(earlier.value)] or state.reports.has_failed_earlier(node, group):
             return False
         return not eligibility.find_move_blocker(future, node, group, now_ns, CONSTRAINT_BLOCKERS)
 

@@ -17,11 +17,12 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import REACHABLE_STATES
 from hbcore.engine.operator import pins, undo
 from hbcore.engine.policy import eligibility, health, home, maintenance
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.override import (
@@ -404,7 +405,7 @@ def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, 
     live_peers = state.live_peers(now_ns)
     return {state.node_name: group.lifecycle.run_state} | {
         name: report.state if _has_overrides(state, state.peers[name]) else GroupRunState.UNKNOWN
-        for name, report in state.peer_reports(group).items()
+        for name, report in state.reports.of(group).items()
         if name in live_peers
     }
 
@@ -416,7 +417,7 @@ def _states_after_stop(state: EngineState, group: Group, now_ns: int) -> dict[st
     """
     is_blocked = {state.node_name: group.phase is GroupPhase.BLOCKED} | {
         name: report.unresolved and _has_overrides(state, state.peers[name])
-        for name, report in state.peer_reports(group).items()
+        for name, report in state.reports.of(group).items()
     }
     return {
         node: GroupRunState.BLOCKED if is_blocked[node] else run_state

@@ -154,7 +154,7 @@ def _is_moving(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group is starting or stopping on a live node."""
     return group.lifecycle.run_state in MOVING_STATES or any(
         report.state in MOVING_STATES and _is_live(state, node, now_ns)
-        for node, report in state.peer_reports(group).items()
+        for node, report in state.reports.of(group).items()
     )
 
 

@@ -44,7 +44,7 @@ def _compute_target(state: EngineState, group: Group, owner: str, service: str) 
     if owner == state.node_name:
         incarnation, epoch = state.membership.incarnation, group.ownership.epoch
     else:
-        incarnation, epoch = state.peers[owner].incarnation, state.peer_reports(group)[owner].epoch
+        incarnation, epoch = state.peers[owner].incarnation, state.reports.of(group)[owner].epoch
     return incarnation, epoch, zlib.crc32(f"{owner} {service}".encode())
 
 

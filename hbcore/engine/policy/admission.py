@@ -101,7 +101,7 @@ def _check_stoppable(state: EngineState, groups: Sequence[GroupDef], now_ns: int
     """Refuse a move if only an operator could complete the stop of a group concerned."""
     for name in moves.list_concerned(state, groups):
         group = state.groups[name]
-        for node, run_state in state.live_run_states(group, now_ns).items():
+        for node, run_state in state.reports.live_run_states(group, now_ns).items():
             if run_state is GroupRunState.BLOCKED:
                 return Refusal("change-group-blocked", {"group": name, "node": node})
         for dependent in dependents.list_dependents(state, group):
@@ -119,7 +119,7 @@ def _check_restartable(state: EngineState, groups: Sequence[GroupDef], now_ns: i
             awaits_probes = not exclusive.keys().isdisjoint(concerned)
         else:
             awaits_probes = old.name in exclusive and causes_restart(old, exclusive[old.name])
-        run_states = state.live_run_states(state.groups[old.name], now_ns)
+        run_states = state.reports.live_run_states(state.groups[old.name], now_ns)
         unprobed = [node for node, run_state in run_states.items() if run_state is GroupRunState.UNKNOWN]
         if awaits_probes and unprobed and GroupRunState.STARTED in run_states.values():
             return Refusal(UNPROBED, {"group": old.name, "node": unprobed[0]})
@@ -186,7 +186,7 @@ def _iter_local_leftovers(state: EngineState, groups: Sequence[GroupDef]) -> Ite
         if any(new.name == group.name and has_same_resources(group.definition, new) for new in restored):
             continue
         if not group.is_applied and _may_run(group.lifecycle.run_state, is_frozen=group.frozen):
-            yield _Leftover(state.node_name, group.wire_id, state.node_name in state.blocked_nodes(group))
+            yield _Leftover(state.node_name, group.wire_id, state.node_name in state.reports.blocked_nodes(group))
 
 
 def _iter_peer_leftovers(state: EngineState, now_ns: int) -> Iterator[_Leftover]:

@@ -13,7 +13,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.state import REACHABLE_STATES, EngineState
+from hbcore.engine.membership.reports import REACHABLE_STATES
+from hbcore.engine.state import EngineState
 from hbcore.model.events import ProbeFinished
 from hbcore.model.override import IgnoreArpOverride
 

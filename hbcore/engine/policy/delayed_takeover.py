@@ -25,7 +25,7 @@ def find_wait_end_ns(state: EngineState, group: Group, now_ns: int) -> int:
         return 0
     delay_ns = state.lease.deadtime_ns + group.definition.takeover_delay_ns
     if owner := find_lost_owner(state, group, now_ns):
-        if owner in state.blocked_nodes(group):  # it was fenced for a failed stop, so its return would not help
+        if owner in state.reports.blocked_nodes(group):  # it was fenced for a failed stop, so its return would not help
             return 0
         return (state.peers[owner].heard_ns or state.pulse_started_ns) + delay_ns
     if _may_have_unheard_owner(state, group):
@@ -35,7 +35,7 @@ def find_wait_end_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
 def _may_have_unheard_owner(state: EngineState, group: Group) -> bool:
     """True if the group has been down since this node started, and its last owner may be a server that is too."""
-    if not state.uses_majority or group.last_active_ns or state.next_epoch(group) == 1:
+    if not state.uses_majority or group.last_active_ns or state.reports.next_epoch(group) == 1:
         return False
     servers = (peer for peer in state.server_peers if not group.definition.excludes(peer.name))
     return any(not peer.heard_ns and not off.is_departure_relayed(state, peer) for peer in servers)
@@ -47,7 +47,7 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
     The last owner is the holder with the highest epoch. In two-node mode, a node that restarted alone has no report
     from its peer, and infers from its stored state that the peer was the owner.
     """
-    reports = state.peer_reports(group)
+    reports = state.reports.of(group)
     newest_epoch = max([group.ownership.epoch, *(report.epoch for report in reports.values())])
     for name, peer in state.peers.items():
         is_abandoned = peer.report.mode is NodeMode.UNMANAGED and not state.uses_majority and not group.is_owner

@@ -20,9 +20,10 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import definition_differs
 from hbcore.engine.policy import constraints, delayed_takeover, dependents, health, home, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState, definition_differs
+from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
 
 
@@ -122,7 +123,7 @@ def find_replica_obstacle(state: EngineState, group: Group, now_ns: int) -> tupl
     if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
         return None
     nodes = group.definition.prefer
-    run_states = [report.state for report in state.live_reports(group, now_ns)]
+    run_states = [report.state for report in state.reports.live(group, now_ns).values()]
     if not replication.INACTIVE_STATES.issuperset((group.lifecycle.run_state, *run_states)):
         return None
     if not all(find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
@@ -301,7 +302,7 @@ def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:
         and state.is_ping_failure_actionable(group, now_ns)
         and any(
             peer_report.connectivity is Connectivity.OK and not any(_node_blockers(state, name, group, now_ns))
-            for name, peer_report in state.peer_reports(group).items()
+            for name, peer_report in state.reports.of(group).items()
         )
     )
 

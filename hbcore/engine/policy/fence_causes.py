@@ -144,7 +144,7 @@ def list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, no
         return set()
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
         return {Blocker.TOGETHER}
-    is_held_up = bool(group.primaries) and peer.name in state.blocked_nodes(primary)
+    is_held_up = bool(group.primaries) and peer.name in state.reports.blocked_nodes(primary)
     if is_held_up and not _find_takeover_blocker(state, peer, primary, now_ns):
         return {Blocker.TOGETHER, Blocker.AFTER}
     return set()
@@ -181,7 +181,7 @@ def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     is_unstarted = group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running
     if not is_unstarted and not (group.is_owner and state.nodes_delaying_edit(group, now_ns)):
         return False
-    blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
+    blocked = {name for name, report in state.reports.of(group).items() if report.is_blocked}
     if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
         return False
     return all(
@@ -294,7 +294,7 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
     ignored = {Blocker.PEER_NOT_READY}  # a node that waits for this very fencing reports that
     reports = [
         report
-        for node, report in state.peer_reports(group).items()
+        for node, report in state.reports.of(group).items()
         if node in survivors and not eligibility.find_blocker(state, node, group, now_ns, ignored)
     ]
     if not reports or not state.is_wanted(group.name):
@@ -309,10 +309,9 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
 
 def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the obstacle of a group that runs nowhere because it has failed to stop on a live peer, or ""."""
-    live = state.live_peers(now_ns)
-    for name, report in state.peer_reports(group).items():
+    for name, report in state.reports.live(group, now_ns).items():
         peer = state.peers[name]
-        if report.is_blocked and name in live and not state.running_node(group.name, now_ns):
+        if report.is_blocked and not state.running_node(group.name, now_ns):
             is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
             return Obstacle.PEER_NEEDED if is_needed and name in state.config.fenceable_nodes else Obstacle.PEER_BLOCKED
     return ""

@@ -9,9 +9,10 @@ from __future__ import annotations
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import definition_differs
 from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.fence_causes import FenceCause, list_lifted_constraints
-from hbcore.engine.state import EngineState, definition_differs
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 

@@ -79,9 +79,8 @@ def _find_running_node(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the live node on which the cluster has started the group, or "". A stray copy does not count."""
     if group.lifecycle.is_managed:
         return state.node_name
-    live = state.live_peers(now_ns)
-    reports = state.peer_reports(group).items()
-    return next((node for node, one in reports if node in live and one.state in ACTIVE_STATES and not one.stray), "")
+    reports = state.reports.live(group, now_ns).items()
+    return next((node for node, report in reports if report.state in ACTIVE_STATES and not report.stray), "")
 
 
 def _is_absent(state: EngineState, group: Group, home: str, now_ns: int) -> bool:

@@ -137,7 +137,7 @@ def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) 
 
 
 def _cannot_follow(state: EngineState, group: Group) -> bool:
-    return bool(state.maintenance_of(group.name) or state.blocked_nodes(group))
+    return bool(state.maintenance_of(group.name) or state.reports.blocked_nodes(group))
 
 
 def _count_lost(state: EngineState, barred: list[Group]) -> int:
@@ -153,7 +153,7 @@ def _is_faulty(state: EngineState, group: Group, node: str) -> bool:
 
 
 def _has_failed(state: EngineState, group: Group, node: str, *, may_retry: bool) -> bool:
-    if not may_retry and state.has_failed_earlier(node, group):
+    if not may_retry and state.reports.has_failed_earlier(node, group):
         return True
     if node == state.node_name:
         return group.lifecycle.failed

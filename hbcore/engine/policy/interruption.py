@@ -41,7 +41,7 @@ FAULT_REASONS = frozenset(
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
     """Update `group.in_outage` and `group.last_active_ns`. Call this before the controller reacts to a failure."""
-    reports = state.live_reports(group, now_ns)
+    reports = state.reports.live(group, now_ns).values()
     run_states = {group.lifecycle.run_state, *(report.state for report in reports)}
     if not run_states.isdisjoint(ACTIVE_STATES):
         group.last_active_ns = now_ns

@@ -19,11 +19,12 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import REACHABLE_STATES
 from hbcore.engine.operator import pins
 from hbcore.engine.policy import dependents, home
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.heartbeat import GroupRunState, compute_group_id
 from hbcore.model.override import MaintenanceOverride, PinOverride
 
@@ -132,7 +133,7 @@ def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now
 
 def find_instances(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the live nodes, including this one, on which some resource of the group is running."""
-    states = state.live_run_states(group, now_ns)
+    states = state.reports.live_run_states(group, now_ns)
     return sorted(name for name, run_state in states.items() if run_state in ACTIVE_STATES)
 
 
@@ -175,7 +176,7 @@ def _is_partly_moved(state: EngineState, group: Group, node: str, now_ns: int) -
 
     That may be a database with the latest writes, or a stale one that started at boot. Only the administrator knows.
     """
-    is_complete = state.live_run_states(group, now_ns)[node] is GroupRunState.STARTED
+    is_complete = state.reports.live_run_states(group, now_ns)[node] is GroupRunState.STARTED
     return not is_complete and not home.permits(state, group, node, now_ns)
 
 
@@ -219,7 +220,7 @@ def _may_end_without_instance(state: EngineState, group: Group, now_ns: int) -> 
     """
     if not state.is_witness:
         return True
-    servers = state.peer_reports(group).keys() & state.config.resource_nodes
+    servers = state.reports.of(group).keys() & state.config.resource_nodes
     return group.is_removed and all(
         off.permits(state, state.peers[name], Purpose.ASSUME_POWERED_OFF, now_ns) for name in servers
     )
@@ -237,7 +238,7 @@ def _may_check_rise(group: Group, now_ns: int) -> bool:
 
 def _adopt(state: EngineState, group: Group, now_ns: int) -> None:
     """Own the running instance and lease it again. The other nodes stay frozen until that is on disk."""
-    group.ownership.confirm(state.next_epoch(group), ADOPTED)
+    group.ownership.confirm(state.reports.next_epoch(group), ADOPTED)
     _reset_history(state, group, now_ns)
     group.lifecycle.adopt(now_ns)
     home.follow_moved_instance(state, group, now_ns)

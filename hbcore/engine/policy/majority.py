@@ -18,13 +18,14 @@ from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.membership.reports import REACHABLE_STATES
 from hbcore.engine.policy import delayed_takeover, eligibility, home, moves
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, NodeMode, OwnershipState
 
@@ -111,7 +112,7 @@ def vote_in_maintenance(state: EngineState, group: Group, now_ns: int, *, adopt:
     if election.vote == node and is_stopped and (override is None or override.ending or override.owner != node):
         election.withdraw()
     if not election.vote and not election.unlisted_node and now_ns >= state.membership.abstain_until_ns:
-        reports = state.peer_reports(group)
+        reports = state.reports.of(group)
         running = [name for name in _peer_candidates(state, group, now_ns) if reports[name].state in ACTIVE_STATES]
         if adopt or (running and is_stopped):
             _cast_vote(state, group, node if adopt else running[0], now_ns)
@@ -160,7 +161,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
         if not group.is_owner:
             group.is_located = False
     elif not group.is_located:
-        reports = _live_reports(state, group, now_ns).values()
+        reports = state.reports.live(group, now_ns).values()
         heard_votes = {state.encode_vote(node) for node in (NOBODY, state.node_name, *live_peers)}
         located_by_peer = any(
             report.located and report.digest == group.digest and report.vote in heard_votes for report in reports
@@ -200,7 +201,7 @@ def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
 
     A majority decides. Without one, `EngineState.is_outranked_by` does.
     """
-    reports = _live_reports(state, group, now_ns)
+    reports = state.reports.live(group, now_ns)
     for node in _live_active_nodes(state, group, now_ns):
         holder_report, vote = reports[node], state.encode_vote(node)
         if holder_report.vote != vote:
@@ -220,7 +221,7 @@ def _compare_connectivity(state: EngineState, group: Group, now_ns: int) -> None
     check = state.connectivity.get(group.environment.ping_target)
     if check is None:
         return
-    reports = state.peer_reports(group).items()
+    reports = state.reports.of(group).items()
     reported = {report.connectivity for name, report in reports if state.peers[name].state(now_ns) is PeerState.TWO_WAY}
     best_first = [
         result for result in (Connectivity.OK, Connectivity.FAILED, Connectivity.SUSPENDED) if result in reported
@@ -237,17 +238,11 @@ def _probed_report(peer: PeerView, group: Group) -> GroupReport | None:
     return None if report is None or report.state is GroupRunState.UNKNOWN else report
 
 
-def _live_reports(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupReport]:
-    """Return the live peers' reports on the group, by node name."""
-    reports = state.peer_reports(group).items()
-    return {node: report for node, report in reports if state.peers[node].state(now_ns) in REACHABLE_STATES}
-
-
 def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the live nodes on which an exclusive group is active, the strongest claim first."""
     if not group.exclusive:
         return []
-    reports = _live_reports(state, group, now_ns)
+    reports = state.reports.live(group, now_ns)
     active = [node for node in state.active_nodes(group, now_ns) if node in reports]
 
     def rank_claim(node: str) -> tuple[bool, bool, bool, int]:
@@ -306,7 +301,7 @@ def _is_vote_superseded(state: EngineState, group: Group, now_ns: int) -> bool:
         and report.state is GroupRunState.STARTED
         and report.vote == state.encode_vote(node)
         and report.epoch > group.ownership.epoch
-        for node, report in _live_reports(state, group, now_ns).items()
+        for node, report in state.reports.live(group, now_ns).items()
     )
 
 
@@ -454,7 +449,7 @@ def _must_withhold_vote(state: EngineState, group: Group, candidate: str, now_ns
     nodes = set(state.nodes_not_stopped(group, now_ns))
     version = state.peers[candidate].report.config_version
     if version.number > state.config.version.number:
-        for node, report in _live_reports(state, group, now_ns).items():
+        for node, report in state.reports.live(group, now_ns).items():
             peer = state.peers[node]
             has_applied = peer.report.config_version == version and report.digest != NOT_APPLIED
             if has_applied and report.state in STOPPED_STATES and not state.is_forced_peer(peer):
@@ -493,7 +488,9 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
 def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group is stopped here, and either has had no known owner or was just omitted."""
-    return (state.next_epoch(group) == 1 or moves.was_just_omitted(state, group, now_ns)) and group.lifecycle.stopped
+    return (
+        state.reports.next_epoch(group) == 1 or moves.was_just_omitted(state, group, now_ns)
+    ) and group.lifecycle.stopped
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
@@ -521,7 +518,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if not _find_win_obstacle(state, group, now_ns):
         if lost_owner := delayed_takeover.find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
-        group.ownership.confirm(state.next_epoch(group), "votes")
+        group.ownership.confirm(state.reports.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.expired_ns = 0
         # The hold-off is skipped only once. A winner that cannot start the group would otherwise claim it in a loop.
@@ -570,7 +567,7 @@ def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
     if group.election.vote != state.node_name:  # the lease of found resources expired before this node could claim them
         return Lose(OwnershipLoss.NO_QUORUM)
     if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-        for node, report in _live_reports(state, group, now_ns).items():
+        for node, report in state.reports.live(group, now_ns).items():
             # A majority elected that peer after this node was wrongly confirmed off.
             if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch and not report.stray:
                 return Yield(node)

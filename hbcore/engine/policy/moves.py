@@ -50,7 +50,7 @@ def iter_unstopped_drops(
     for new in groups:
         if new.excluded and (group := state.groups.get(new.name)):
             dropped = list_dropped_nodes(group.configured, new)
-            for node, run_state in state.live_run_states(group, now_ns).items():
+            for node, run_state in state.reports.live_run_states(group, now_ns).items():
                 if node in dropped and run_state not in STOPPED_STATES:
                     yield new.name, node, run_state
 
@@ -60,10 +60,10 @@ def _is_stopped_everywhere(state: EngineState, group: Group, now_ns: int) -> boo
         return False
     # A mistyped resource can be neither probed nor stopped. It has never run, and it must be possible to remove it.
     # If the next version keeps it, its probe fails there too, which keeps the group from starting.
-    given_up = state.blocked_nodes(group)
+    given_up = state.reports.blocked_nodes(group)
     return all(
         run_state in STOPPED_STATES or (run_state is GroupRunState.UNKNOWN and node in given_up)
-        for node, run_state in state.live_run_states(group, now_ns).items()
+        for node, run_state in state.reports.live_run_states(group, now_ns).items()
     )
 
 

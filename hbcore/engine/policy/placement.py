@@ -227,7 +227,7 @@ def _stay(state: EngineState, group: Group, now_ns: int) -> Placement:
     # A failure outlasts the other delays, so a node without one is the target of the next failback.
     node = min(
         (node for node in wanted if not eligibility.find_move_blocker(state, node, group, now_ns)),
-        key=lambda node: state.has_failed_earlier(node, group),
+        key=lambda node: state.reports.has_failed_earlier(node, group),
         default=first,
     )
     return Placement(here, _find_failback_obstacle(state, group, node, now_ns), node)
@@ -273,7 +273,7 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
     """Return the code of the reason why an automatic move to `node` must wait, or "" if it may begin."""
     if group.failback.manual:
         return FAILBACK_DAMPED
-    if state.has_failed_earlier(node, group):
+    if state.reports.has_failed_earlier(node, group):
         return FAILBACK_FAILED_EARLIER
     if group.phase is not GroupPhase.IDLE and influence.is_report_pending(state, group, node):
         return "failback-waits"

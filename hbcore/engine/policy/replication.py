@@ -218,7 +218,7 @@ def is_unprotected(state: EngineState, group: Group) -> bool:
     states = [replica.state for replica in group.replicas]
     if _has_replicas(state, group) and any(one.disk is not DiskState.UNKNOWN and not one.protected for one in states):
         return True
-    reports = (report for node, report in state.peer_reports(group).items() if node in group.definition.prefer)
+    reports = (report for node, report in state.reports.of(group).items() if node in group.definition.prefer)
     return bool(states) and any(_is_probed(report) and not report.replicas_protected for report in reports)
 
 

@@ -31,7 +31,7 @@ def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
         return not has_tried and _is_only_obstacle(state, group, now_ns)
     # If a service neither runs nor stops anywhere, the nodes would otherwise reset themselves in turn forever.
     return not group.lifecycle.failed or any(
-        not state.has_failed_earlier(node, group) for node in _list_successors(state, group, now_ns)
+        not state.reports.has_failed_earlier(node, group) for node in _list_successors(state, group, now_ns)
     )
 
 

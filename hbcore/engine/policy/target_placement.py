@@ -134,7 +134,7 @@ def find_active_node(state: EngineState, group: Group, now_ns: int) -> str:
         return holder
     if holder == state.node_name:
         return "" if group.phase is GroupPhase.IDLE else holder
-    return holder if state.peer_reports(group)[holder].state in ACTIVE_STATES else ""
+    return holder if state.reports.of(group)[holder].state in ACTIVE_STATES else ""
 
 
 def list_wanted_nodes(
@@ -311,7 +311,9 @@ def _list_drawbacks(state: EngineState, group: Group, node: str, assumed: Assump
     do not count against the target of an operator's move.
     """
     is_requested = state.is_move_pending(group) and state.pinned_node(group.name) == node
-    has_failed = state.has_failed_earlier(node, group) and not is_requested and group.name not in assumed.cleared
+    has_failed = (
+        state.reports.has_failed_earlier(node, group) and not is_requested and group.name not in assumed.cleared
+    )
     return not health.is_healthy(state, group, node), has_failed
 
 

@@ -33,7 +33,7 @@ def test_peer_without_config_digest_is_not_a_mismatch(has: str, config: int, dif
     if has == "none":
         report = replace(report, groups=())
     node.step(replace(received, heartbeat=replace(received.heartbeat, report=report)))
-    assert node.engine.state.has_definition_mismatch(node.group) is differs
+    assert node.engine.state.reports.has_definition_mismatch(node.group) is differs
 
 
 def test_first_claim_has_epoch_one() -> None:
