@@ -46,6 +46,7 @@ from hbcore.engine.policy import (
     delayed_takeover,
     dependents,
     eligibility,
+    exclusion,
     fence_causes,
     health,
     home,
@@ -246,9 +247,11 @@ def _find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> st
     """
     live_peers = state.live_peers(now_ns)
     if group.exclusive:
-        if any(node in live_peers for node in state.active_nodes(group, now_ns)):
+        if any(node in live_peers for node in exclusion.active_nodes(state, group, now_ns)):
             return Blocker.ACTIVE_ELSEWHERE
-        if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
+        if group.phase in UNSTARTED_PHASES and any(
+            node in live_peers for node in exclusion.unprobed_nodes(state, group, now_ns)
+        ):
             return Blocker.UNPROBED
         servers = live_peers.intersection(group.definition.prefer)
         if group.phase is GroupPhase.IDLE and any(
@@ -272,7 +275,7 @@ def _find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
         return Obstacle.HOME_UNSETTLED
     if lifecycle.fully_running:  # adopting it starts nothing, so it need not wait for the other nodes
         return _find_ownership_doubt(state, group, now_ns)
-    if state.is_catching_up(now_ns):
+    if eligibility.is_catching_up(state, now_ns):
         return Obstacle.CATCHING_UP
     return _find_resource_obstacle(state, group, now_ns)
 
@@ -370,7 +373,7 @@ def _may_await_release(state: EngineState, group: Group, peer: PeerView, now_ns:
 def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
     """True until the group's maintenance has ended on every live node, and that is on this node's disk."""
     is_saving = group.maintenance_seq > state.durable_seq and not state.disk_unusable
-    return is_saving or state.is_held_for_maintenance(group, now_ns)
+    return is_saving or maintenance.is_held_for_maintenance(state, group, now_ns)
 
 
 def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:

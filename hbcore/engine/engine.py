@@ -28,6 +28,7 @@ from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import (
     dependents,
     eligibility,
+    exclusion,
     fencing,
     forced_quorum,
     health,
@@ -612,7 +613,7 @@ class Engine:
         that an operator cannot force quorum, or confirm that a node is off, while that node still answers.
         """
         state, address_probe = self.state, group.address_probe
-        holders = state.silent_holders(group, now_ns) if state.is_enabled(group.name) else []
+        holders = exclusion.silent_holders(state, group, now_ns) if state.is_enabled(group.name) else []
         lost_peers = holders or forced_quorum.nodes_to_probe(state, group, now_ns)
         if not lost_peers and not (group.is_owner and group.phase is GroupPhase.RUNNING):
             address_probe.clear_veto()

@@ -12,7 +12,7 @@ from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.overrides import LOST_DIGEST_MASK
-from hbcore.engine.policy import arp_trust, dependents, fence_causes, fencing, replication, two_node
+from hbcore.engine.policy import arp_trust, dependents, exclusion, fence_causes, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ConfigVersion
@@ -261,7 +261,7 @@ def _on_majority_probe_finished(state: EngineState, event: ProbeFinished, now_ns
             if event.failed:
                 group.address_probe.record_send_failure(event.ended_ns)
                 continue
-            veto = bool(state.silent_holders(group, now_ns))
+            veto = bool(exclusion.silent_holders(state, group, now_ns))
             result = arp_trust.filter_replies(state, group, event, now_ns)
             group.address_probe.record_round(result, state.cluster_macs, state.own_macs, veto=veto, expected=False)
             group.address_probe.throttle_if_vetoed()

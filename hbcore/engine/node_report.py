@@ -16,7 +16,7 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, LO
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
-from hbcore.engine.policy import eligibility, home, replication
+from hbcore.engine.policy import eligibility, exclusion, home, maintenance, protection_gaps, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
@@ -169,10 +169,10 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.election.vote if group.election.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),
-        located=state.can_report_located(group, now_ns),
+        located=exclusion.can_report_located(state, group, now_ns),
         unhealthy=group.checks.health in (CheckHealth.FAILING, CheckHealth.UNKNOWN),
         unchecked=group.checks.health in (CheckHealth.FOLLOWER, CheckHealth.UNKNOWN),
-        frozen=state.reports_frozen(group),
+        frozen=maintenance.reports_frozen(state, group),
         replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
         replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
         replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
@@ -193,7 +193,7 @@ def _are_holders_silent(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     if now_ns - probe.round_end_ns > state.lease.lease_ns + ROUND_TIMEOUT_NS:
         return False
-    holders = state.silent_holders(group, now_ns)
+    holders = exclusion.silent_holders(state, group, now_ns)
     return bool(holders) and all(peer.lost_at_ns() <= probe.round_start_ns for peer in holders)
 
 
@@ -222,7 +222,11 @@ def _is_armed(state: EngineState, group: Group) -> bool:
         return False
     if not state.uses_majority or (state.quorum_forced and group.exclusive):  # the watchdog is fed without votes
         return False
-    return state.is_watchdog_proof(group) if group.exclusive else group.gated and not state.pulse.guard_error
+    return (
+        protection_gaps.is_watchdog_proof(state, group)
+        if group.exclusive
+        else group.gated and not state.pulse.guard_error
+    )
 
 
 def _build_lease(state: EngineState, group: Group) -> HeldLease | None:

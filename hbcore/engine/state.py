@@ -1,6 +1,7 @@
 """State of one node's engine: configuration, peers, connectivity, groups and operator overrides.
 
-`EngineState` holds the state and answers factual queries about it. Decisions are made in `hbcore.engine.policy`.
+`EngineState` holds the state and answers factual queries about it, and `EngineState.reports` those about the peers'
+groups. Decisions are made in `hbcore.engine.policy`.
 `ConfigSync`, `LocalMembership` and `PulseStatus` are the parts of the state that describe the local node.
 """
 
@@ -14,20 +15,17 @@ from msgspec import Struct, structs
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import off
 from hbcore.engine.membership.connectivity import ConnectivityCheck
-from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
-from hbcore.engine.membership.reports import REACHABLE_STATES, PeerReports, definition_differs
+from hbcore.engine.membership.reports import REACHABLE_STATES, PeerReports
 from hbcore.engine.operator import pins
-from hbcore.engine.operator.overrides import CATCH_UP_HEARTBEATS, OverrideSet
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import CommandReceived, SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
-    NOT_APPLIED,
     AlarmFlag,
     Connectivity,
     GroupRunState,
@@ -53,13 +51,10 @@ from hbcore.model.timing import (
     NO_TIMERS,
     LeaseTiming,
     TakeoverTimers,
-    address_lifetime_s,
-    extend_to_deadtime,
 )
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
-NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
@@ -297,24 +292,9 @@ class EngineState:
         forced = self.overrides.get(ForcedQuorumOverride, peer.name)
         return forced is not None and forced.incarnation >= peer.incarnation and not peer.left
 
-    def find_forced_node(self, now_ns: int) -> str:
-        """Return the node, this one or a live peer, on which quorum is forced; "" if there is none."""
-        if self.quorum_forced:
-            return self.node_name
-        return min((name for name in self.live_peers(now_ns) if self.is_forced_peer(self.peers[name])), default="")
-
     def absent_nodes(self, now_ns: int) -> list[str]:
         """Return the names of the peers that are not heard."""
         return [name for name, peer in self.peers.items() if peer.state(now_ns) not in REACHABLE_STATES]
-
-    def unfenced_nodes(self, now_ns: int) -> list[str]:
-        """Under forced quorum, return the silent peers that are not confirmed off; otherwise an empty list.
-
-        They keep exclusive groups from starting. They may have a majority of their own, so neither a watchdog nor a
-        clean shutdown proves that they run nothing.
-        """
-        absent = self.absent_nodes(now_ns) if self.quorum_forced else []
-        return [name for name in absent if not off.permits(self, self.peers[name], Purpose.FORCE_QUORUM, now_ns)]
 
     def encode_vote(self, node: str) -> int:
         """Encode a vote as in heartbeats: the node's 1-based position in the sorted node list, or 0 for ""."""
@@ -328,152 +308,9 @@ class EngineState:
         pinned = self.pinned_node(group.name)
         return sorted(group.definition.prefer, key=lambda node: node != pinned)
 
-    def is_ranked_higher(self, group: Group, node: str) -> bool:
-        """True if `node` ranks above this node for the group."""
-        ranking = self.rank_nodes(group)
-        return node in ranking and (
-            self.node_name not in ranking or ranking.index(node) < ranking.index(self.node_name)
-        )
-
-    def is_outranked_by(self, peer: PeerView, group: Group, *, wins_tie: bool) -> bool:
-        """True if the peer has the better claim to a group that both nodes hold.
-
-        A stray copy loses against any other, and an incomplete stray copy against a complete one. Otherwise the higher
-        epoch decides, and then `wins_tie`.
-        """
-        report = peer.group_report(group.wire_id)
-        if report is None:
-            return False
-        lifecycle = group.lifecycle
-        if report.stray != lifecycle.is_stray:
-            return not report.stray
-        is_complete_there = report.state is GroupRunState.STARTED
-        if report.stray and is_complete_there != (lifecycle.run_state is GroupRunState.STARTED):
-            return is_complete_there
-        if report.epoch != group.ownership.epoch:
-            return report.epoch > group.ownership.epoch
-        if definition_differs(peer, group):  # the nodes may disagree on which of them is preferred
-            return peer.name < self.node_name
-        return wins_tie
-
     def live_peers(self, now_ns: int) -> set[str]:
         """Return the names of the peers that are heard, whether or not they hear this node."""
         return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
-
-    def unreachable_for_ns(self, peer: PeerView, group: Group, now_ns: int) -> int:
-        """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
-        if not self.uses_majority and group.environment.device in group.environment.no_carrier:
-            return 0
-        starts = [peer.unreachable_since_ns, self.membership.observing_since_ns]
-        # Quorum proves connectivity. Requiring ping replies as well would prevent a takeover whenever the gateway fails
-        # together with the owner, since a witness cannot confirm that it answers nobody.
-        if not self.uses_majority and (check := self.connectivity.get(group.environment.ping_target)):
-            starts.append(check.connected_since_ns)
-        return now_ns - max(starts) if all(starts) else 0
-
-    def has_grace_expired(self, peer: PeerView, group: Group, now_ns: int) -> bool:
-        """True if the peer has been unreachable for the grace period. This alone never permits a start."""
-        return peer.unreachable_since_ns > 0 and self.unreachable_for_ns(peer, group, now_ns) >= peer.grace_ns
-
-    def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
-        """Return the lost nodes that may be running an exclusive group that has no live owner. Majority mode only.
-
-        These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
-        has this node's vote and any server that is not known to have checked for the group's resources.
-        """
-        if not (group.exclusive or group.frozen) or group.holds_lease:
-            return []
-        reports = self.reports.of(group).items()
-        holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
-        if holders:
-            return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
-        lost = [peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.LOST]
-        suspects = {group.election.vote, *self.unprobed_nodes(group, now_ns)} if lost else set()
-        return [peer for peer in lost if peer.name in suspects]
-
-    def active_nodes(self, group: Group, now_ns: int) -> list[str]:
-        """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
-        return [
-            name
-            for name, peer_report in self.reports.of(group).items()
-            if peer_report.state in ACTIVE_STATES
-            and not off.permits(self, self.peers[name], Purpose.TAKE_OVER, now_ns, group)
-        ]
-
-    def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
-        """Return the peers that could be running the group's resources because they have not checked for them.
-
-        Nodes that are known to be down are omitted. Under forced quorum, `unfenced_nodes` are always included.
-        """
-        unfenced = self.unfenced_nodes(now_ns)
-        return [
-            name
-            for name, peer in self.peers.items()
-            if name in unfenced
-            or (
-                self._is_unprobed(peer, group, now_ns) and not off.permits(self, peer, Purpose.TAKE_OVER, now_ns, group)
-            )
-        ]
-
-    def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
-        """True if the peer's probe is pending, has failed or hangs, or the peer has not probed these resources."""
-        report = peer.group_report(group.wire_id)
-        if report is not None and report.state is GroupRunState.UNKNOWN and not peer.left:
-            return True
-        if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
-            return True
-        if peer.name in self.config.witnesses or group.definition.excludes(peer.name) or peer.left:
-            return False
-        if report is not None and report.digest == group.digest:
-            return False
-        if self.is_idle_and_outdated(peer, group, now_ns):
-            return False
-        if report is not None and report.digest == NOT_APPLIED:
-            return True
-        return peer.state(now_ns) in REACHABLE_STATES or not group.is_located
-
-    def can_report_located(self, group: Group, now_ns: int) -> bool:
-        """True if this node knows that no other node runs the exclusive group's resources.
-
-        The node that it votes for is not considered. Heartbeats carry the result as `GroupReport.located`.
-        """
-        if not group.is_located:
-            return False
-        return set(self.nodes_not_stopped(group, now_ns)) <= {group.election.vote}
-
-    def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
-        """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
-        return [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)] if group.exclusive else []
-
-    def nodes_delaying_edit(self, group: Group, now_ns: int) -> list[str]:
-        """Return the nodes that keep the owner of an exclusive group from starting the services that an edit adds.
-
-        They are the same as for any start (docs/design/resources.md#starts and docs/design/quorum.md#exclusive-groups).
-        In a pair, the ownership accounts for a silent peer.
-        """
-        if not any(entry.deferral and entry.resource.is_service for entry in group.lifecycle.resources):
-            return []
-        live_peers = self.live_peers(now_ns)
-        return [node for node in self.nodes_not_stopped(group, now_ns) if self.uses_majority or node in live_peers]
-
-    def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
-        """Return the peer's incarnation (its run of hbcored) to record when the peer is confirmed to be off.
-
-        If this node started after the peer was lost, it knows the peer's incarnations only from votes. The current Unix
-        time is then used, because incarnations are numbered by their start time.
-        """
-        voted_incarnations = [
-            group.election.incarnation for group in self.groups.values() if group.election.vote == peer.name
-        ]
-        return max(peer.incarnation or self.unix_s(now_ns), *voted_incarnations, 1)
-
-    def address_lifetime_ns(self, peer: PeerView) -> int:
-        """Return the lifetime (`valid_lft`) of a peer's non-exclusive addresses."""
-        return address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns)) * SECOND
-
-    def is_assigned_to_peer(self, group: Group) -> bool:
-        """True in two-node mode if this node's own record says that the group has had an owner, and is not its own."""
-        return not self.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
 
     def peer_history(self, group: Group) -> PeerGroupHistory:
         """Return the history of the peer's reports on the group. Two-node mode only."""
@@ -567,6 +404,14 @@ class EngineState:
             return NodeMode.JOINING  # after this, an unknown state is reported per group
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
+    @property
+    def has_started_alone(self) -> bool:
+        """True if this node of a pair has not heard its peer since it started, and no operator has intervened.
+
+        It may have been replaced, or have missed a change of the configuration, while it was down.
+        """
+        return not self.uses_majority and not self.peer.heard_ns and not self.membership.may_start_alone
+
     def put_override(self, override: Override, now_ns: int) -> None:
         """Set or remove an override on this node's own initiative; see `OverrideSet.put`."""
         self.overrides.put(structs.replace(override, by_node=self.node_name), self.unix_s(now_ns))
@@ -580,17 +425,6 @@ class EngineState:
         peers = (peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY)
         return all(peer.report.overrides_digest == self.overrides.digest() for peer in peers)
 
-    def is_catching_up(self, now_ns: int) -> bool:
-        """True while a peer that has come into contact may have overrides, such as a stop, that this node lacks."""
-        return any(
-            not peer.has_matched_overrides
-            and peer.is_in_contact(now_ns)
-            and peer.report.overrides_digest != 0  # without a working daemon, the peer sends none
-            and peer.report.mode is not NodeMode.UNMANAGED
-            and peer.two_way_for_ns(now_ns) < CATCH_UP_HEARTBEATS * self.lease.keepalive_ns
-            for peer in self.peers.values()
-        )
-
     def is_standby(self, node: str) -> bool:
         return self.overrides.get(StandbyOverride, node) is not None
 
@@ -603,22 +437,6 @@ class EngineState:
         if override is not None and override.owner not in self.config.nodes:
             return structs.replace(override, owner="")  # a node that has been removed counts as no owner
         return override
-
-    def reports_frozen(self, group: Group) -> bool:
-        """True if the group is frozen here, on disk too, and its reported state reflects the current override."""
-        if not group.frozen or group.maintenance_seq > self.durable_seq:
-            return False
-        override = self.maintenance_of(group.name)
-        return override is None or override.version == group.maintenance_version
-
-    def is_held_for_maintenance(self, group: Group, now_ns: int) -> bool:
-        """True if the group is in maintenance according to this node or a live peer, so that it must not start."""
-        return self.maintenance_of(group.name) is not None or any(
-            (report := peer.group_report(group.wire_id)) is not None
-            and report.frozen
-            and peer.state(now_ns) in REACHABLE_STATES
-            for peer in self.peers.values()
-        )
 
     def is_enabled(self, group: str) -> bool:
         """True if the group is to run now."""
@@ -691,29 +509,6 @@ class EngineState:
         """
         return self.config_sync.newest.number > max(self.config.version.number, self.config_sync.compatible_version)
 
-    def is_idle_and_outdated(self, peer: PeerView, group: Group, now_ns: int) -> bool:
-        """True if a live peer runs nothing and will start nothing, so that the group need not wait for its probe.
-
-        The peer first gets the grace period to load this node's version. By then it also knows that it is outdated.
-        """
-        report = peer.report
-        if report.config_version.number >= self.config.version.number:
-            return False
-        if min(peer.two_way_for_ns(now_ns), now_ns - group.configured_ns) < peer.grace_ns:
-            return False
-        is_idle = all(entry.state in STOPPED_STATES and not entry.frozen for entry in report.groups)
-        return is_idle and report.mode in (NodeMode.ONLINE, NodeMode.STANDBY)
-
-    def is_disputed(self, group: Group) -> bool:
-        """True if a peer defines the group differently under this node's version number."""
-        number = self.config.version.number
-        return any(
-            peer.report.config_digest != self.config_sync.digest
-            and peer.report.config_version.number == number
-            and definition_differs(peer, group)
-            for peer in self.peers.values()
-        )
-
     # -- Fencing and placement -----------------------------------------------------------------------------------------
 
     def needs_off_proof(self, group: Group) -> bool:
@@ -735,11 +530,6 @@ class EngineState:
     def is_being_fenced(self, node: str) -> bool:
         return self.overrides.get(FencingOverride, node) is not None
 
-    def find_fence_attempt(self, node: str) -> int:
-        """Return a number that identifies the current attempt, by any node, to fence `node`; 0 if there is none."""
-        announcement = self.overrides.get(FencingOverride, node)
-        return announcement.version if announcement is not None else 0
-
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
 
@@ -755,79 +545,6 @@ class EngineState:
             if started and self.peers[node].state(now_ns) in REACHABLE_STATES:
                 return node
         return ""
-
-    def is_watchdog_proof(self, group: Group) -> bool:
-        """True if a majority may rely on this node's watchdog to end the exclusive group in time."""
-        return not self.pulse.watchdog_error and not group.environment.may_be_paused
-
-    def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
-        """True if a ping target that answers only other nodes justifies moving the group away from this node.
-
-        Routers treat ICMP as low-priority traffic. If the target still answers ARP or Neighbor Discovery, or answers
-        pings intermittently, a non-exclusive group therefore moves only after the grace period. An exclusive group
-        always waits that long, and stays for as long as the target answers ARP.
-        """
-        check = self.connectivity.get(group.environment.ping_target)
-        if check is None or group.lifecycle.stopped:
-            return True
-        seen_ns = group.address_probe.ping_target_seen_ns
-        answers_arp = seen_ns > 0 and now_ns - seen_ns <= self.lease.grace_ns
-        if now_ns - check.silent_since_ns < self.lease.grace_ns:
-            return not group.exclusive and not answers_arp and not check.is_flapping(now_ns)
-        return not group.exclusive or not answers_arp
-
-    # -- Evidence in two-node mode -------------------------------------------------------------------------------------
-
-    def network_verified_ns(self, group: Group, now_ns: int) -> int:
-        """Return the send time of the last answered request that proves the group's network works here.
-
-        The proof is a reply from the ping target or, while that check is suspended, from a neighbor. The status alone
-        is not enough: a check stays OK for a lease after its last reply, so the network may have been down ever since
-        the address fell silent.
-        """
-        check = self.connectivity.get(group.environment.ping_target)
-        if check is None:
-            return now_ns  # there is no ping target to verify it with (protection gap H3)
-        return max(check.last_success_ns, group.address_probe.neighbour_seen_ns if check.suspended else 0)
-
-    def has_recent_neighbour_reply(self, group: Group, now_ns: int) -> bool:
-        seen_ns = group.address_probe.neighbour_seen_ns
-        return seen_ns > 0 and now_ns - seen_ns <= NEIGHBOUR_FRESH_NS
-
-    def is_released_by_peer(self, group: Group, now_ns: int) -> bool:
-        """True if the peer has released the group with a higher epoch, or has just left cleanly (row S2).
-
-        A release counts only if it is certainly no older than a deadtime, the period in which the peer will not claim
-        the group back. This excludes a release delayed by a slow link or by a local stall.
-        """
-        peer_state = self.peer.state(now_ns)
-        if peer_state is PeerState.LEFT:
-            return not group.is_owner and not self.peer.is_departure_stale(now_ns)
-        deadtime_ns = self.lease.deadtime_ns
-        return (
-            peer_state in (PeerState.TWO_WAY, PeerState.ONE_WAY)
-            and now_ns - self.peer.report_as_of_ns <= min(deadtime_ns, self.peer.deadtime_ns or deadtime_ns)
-            and self.has_last_release(group)
-        )
-
-    def has_last_release(self, group: Group) -> bool:
-        """True if the peer reports a release of the group, of any age, with a higher epoch than this node's.
-
-        It does not count while the peer takes this node for shut down. The peer then has not accepted a heartbeat of
-        this incarnation, and may claim the group back without any further proof (docs/design/two-nodes.md#proof).
-        """
-        report = self.peer.group_report(group.wire_id)
-        if report is None or self.peer.report.departures:
-            return False
-        return report.ownership is OwnershipState.RELEASED and report.epoch > group.ownership.epoch
-
-    @property
-    def has_started_alone(self) -> bool:
-        """True if this node of a pair has not heard its peer since it started, and no operator has intervened.
-
-        It may have been replaced, or have missed a change of the configuration, while it was down.
-        """
-        return not self.uses_majority and not self.peer.heard_ns and not self.membership.may_start_alone
 
     # -- Persistence ---------------------------------------------------------------------------------------------------
 

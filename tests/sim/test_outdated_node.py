@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.policy import eligibility
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import MAX_OVERRIDES
@@ -135,7 +136,7 @@ def test_returning_node_does_not_start_a_group_that_was_stopped_meanwhile(topolo
     cluster.repair()
     for _ in range(250):
         assert cluster.run(0.1, "fs") == []
-    assert first.engine is not None and not first.engine.state.is_catching_up(first.now)
+    assert first.engine is not None and not eligibility.is_catching_up(first.engine.state, first.now)
 
 
 @pytest.mark.parametrize("by_command", [False, True])

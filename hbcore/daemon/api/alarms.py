@@ -39,7 +39,7 @@ from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import admission, dependents, eligibility, health, home
+from hbcore.engine.policy import admission, dependents, eligibility, exclusion, forced_quorum, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.host.storage.node_state import STATE_FILE
@@ -132,7 +132,7 @@ def _add_cluster_alarms(state: EngineState, inputs: StatusInputs, now_ns: int, a
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
         alarm("alarm-no-majority", state.node_name, node=state.node_name, votes=votes, expected=expected)
-    if forced_node := state.find_forced_node(now_ns):
+    if forced_node := forced_quorum.find_forced_node(state, now_ns):
         alarm("alarm-forced-quorum", forced_node, node=forced_node)
     add_version_alarms(state, inputs.config, now_ns, alarm)
     if others := ", ".join(_list_differing_peers(state, inputs)):
@@ -454,7 +454,7 @@ def _add_stray_copy_alarm(state: EngineState, group: Group, now_ns: int, alarm: 
         return
     definition = group.definition
     has_disk = any(resource.name in names and is_writable_local_mount(resource) for resource in definition.resources)
-    is_critical = has_disk and definition.claims_disks and state.active_nodes(group, now_ns)
+    is_critical = has_disk and definition.claims_disks and exclusion.active_nodes(state, group, now_ns)
     severity: AlarmSeverity = "critical" if is_critical else "warning"
     args = {"group": definition.display_name, "node": state.node_name, "resources": abbreviate_names(names)}
     alarm("alarm-stray-copy", group.name, group.lifecycle.stray_since_ns, severity, **args)

@@ -12,6 +12,7 @@ import time
 from hbcore.api.schema.actions import Action
 from hbcore.engine.engine import Engine
 from hbcore.engine.membership.peer import ONE_WAY_ALARM_NS
+from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
@@ -46,7 +47,7 @@ def has_joined(state: EngineState, now_ns: int) -> bool:
             return False
         if not peer.two_way_ns and not peer.left and 0 < peer.heard_for_ns(now_ns) < ONE_WAY_ALARM_NS:
             return False
-    return not state.is_catching_up(now_ns)
+    return not eligibility.is_catching_up(state, now_ns)
 
 
 async def await_join(engine: Engine) -> bool:

@@ -19,7 +19,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import failover
-from hbcore.engine.policy import delayed_takeover, dependents, eligibility, home, influence, maintenance
+from hbcore.engine.policy import delayed_takeover, dependents, eligibility, exclusion, home, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -135,9 +135,11 @@ def group_message_args(
         "partner_node": next((node for node in group.definition.prefer if node != state.node_name), "-"),
         "previous_owner": group.election.vote or group.election.unlisted_node or peer,
         "blocked": abbreviate_names(state.reports.blocked_nodes(group)) or "-",
-        "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
+        "active": abbreviate_names(
+            [node for node in exclusion.active_nodes(state, group, now_ns) if node != group.election.vote]
+        )
         or "-",
-        "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
+        "unprobed": abbreviate_names(exclusion.unprobed_nodes(state, group, now_ns)) or "-",
         "preferred_node": state.failback_node(group),
         **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
         "dependents": _format_groups(state, (other.name for other in influence.list_dependents(state, group))),
@@ -215,7 +217,7 @@ def explain_pending_change(state: EngineState, group: Group, now_ns: int) -> lis
         return [make_message("why-change-frozen")]
     if group.is_removed:
         return [make_message("why-group-removed")]
-    if nodes := state.nodes_delaying_edit(group, now_ns):
+    if nodes := exclusion.nodes_delaying_edit(state, group, now_ns):
         return [make_message("why-change-awaits-nodes", nodes=abbreviate_names(nodes))]
     return []
 

@@ -78,7 +78,7 @@ from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import definition_differs
-from hbcore.engine.policy import eligibility, health, home, interruption, replication
+from hbcore.engine.policy import eligibility, exclusion, health, home, interruption, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -450,7 +450,7 @@ def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, Ch
 
 def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a lost node that may be running the exclusive group, or "" if there is none. Majority mode only."""
-    holders = state.silent_holders(group, now_ns) if state.uses_majority else []
+    holders = exclusion.silent_holders(state, group, now_ns) if state.uses_majority else []
     names = [peer.name for peer in holders if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)]
     return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
 

@@ -34,6 +34,7 @@ from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, ResourcePhase
+from hbcore.engine.policy import exclusion
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_text
@@ -439,7 +440,7 @@ class StandbyClaims:
         The last report of a lost peer keeps a claim, but begins none: the group may have been taken over since.
         """
         now_ns = clock.now_ns()
-        nodes = set(self._state.active_nodes(group, now_ns))
+        nodes = set(exclusion.active_nodes(self._state, group, now_ns))
         if not any(disk.group == group.name for disk in self._wanted):
             nodes &= self._state.live_peers(now_ns)
         return bool(nodes)

@@ -78,7 +78,7 @@ class Obstacle(StrEnum):
 
     PROBING_RESOURCES = "probing-resources"
     STOPPING = "stopping"
-    CATCHING_UP = "catching-up"  # see `EngineState.is_catching_up`
+    CATCHING_UP = "catching-up"  # see `eligibility.is_catching_up`
     HOME_UNSETTLED = "home-unsettled"  # see `home.is_settled`
     OWNERSHIP_UNVERIFIED = "ownership-unverified"
     LEFT_TO_PEER = "left-to-peer"  # a live peer owns the group, or may claim it first

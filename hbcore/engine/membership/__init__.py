@@ -4,6 +4,7 @@
   heard one-way, lost or has left, and holds the peer's latest report.
 - `connectivity`: one `ConnectivityCheck` per ping node or gateway, built from ping replies. It determines whether this
   node's own network works.
+- `reports` answers questions about a group from all peers' reports.
 - `quorum` counts votes, and `grace` measures how long a peer has been unreachable.
 - `off` answers whether a peer is off, from a table of what each kind of proof permits.
 

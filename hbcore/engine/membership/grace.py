@@ -8,6 +8,7 @@ See docs/design/fencing.md#grace-period.
 
 from __future__ import annotations
 
+from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerView
@@ -20,7 +21,7 @@ PING_LOSS_TOLERANCE_NS = SECOND
 
 
 def update_timers(state: EngineState, now_ns: int) -> None:
-    """Start or reset the timers that `EngineState.unreachable_for_ns` reads. Call this in every step."""
+    """Start or reset the timers that `unreachable_for_ns` reads. Call this in every step."""
     in_contact = quorum.contact_peers(state, now_ns)
     quorate = quorum.is_quorate(state, in_contact)
     membership = state.membership
@@ -68,3 +69,20 @@ def _majority_lacks_contact(state: EngineState, peer: PeerView, in_contact: list
         if other.last_header is not None
     )
     return 1 + lacking >= state.majority
+
+
+def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:
+    """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
+    if not state.uses_majority and group.environment.device in group.environment.no_carrier:
+        return 0
+    starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
+    # Quorum proves connectivity. Requiring ping replies as well would prevent a takeover whenever the gateway fails
+    # together with the owner, since a witness cannot confirm that it answers nobody.
+    if not state.uses_majority and (check := state.connectivity.get(group.environment.ping_target)):
+        starts.append(check.connected_since_ns)
+    return now_ns - max(starts) if all(starts) else 0
+
+
+def has_grace_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has been unreachable for the grace period. This alone never permits a start."""
+    return peer.unreachable_since_ns > 0 and unreachable_for_ns(state, peer, group, now_ns) >= peer.grace_ns

@@ -18,42 +18,15 @@ it leaves nowhere to write (`EngineState.is_lockout_proof`).
 from __future__ import annotations
 
 from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from msgspec import Struct
-
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import grace
+from hbcore.engine.membership.peer import Confirmation, PeerView
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.override import OffOverride, OffProof
 from hbcore.model.timing import WATCHDOG_RESET_NS
-
-if TYPE_CHECKING:
-    from hbcore.engine.groups.group import Group
-    from hbcore.engine.membership.peer import PeerView
-    from hbcore.engine.state import EngineState
-
-
-class Confirmation(Struct, frozen=True):
-    """The statement of a fence device or an operator that a node is off.
-
-    Attributes:
-        serial: Distinguishes it from earlier ones: the engine time of a local one, the version of a replicated one.
-        incarnation: The run of hbcored on that node to which it applies.
-        by_device: A fence device made it.
-        by_operator: An operator made it, or repeated that of a device.
-        at_s: The Unix time of a replicated one, which may arrive much later. None for a local one.
-        is_lockout: It says only that the node cannot write to the shared disks.
-    """
-
-    serial: int
-    incarnation: int
-    by_device: bool
-    by_operator: bool
-    at_s: int | None = None
-    is_lockout: bool = False
-
-    def predates(self, unix_s: int) -> bool:
-        """True if this is a replicated confirmation that was made before `unix_s`."""
-        return self.at_s is not None and self.at_s < unix_s
 
 
 class Purpose(Enum):
@@ -257,5 +230,17 @@ def _has_watchdog_fired(state: EngineState, peer: PeerView, group: Group, now_ns
         and report.armed
         and peer.name not in state.config.fenceable_nodes
         and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
-        and state.has_grace_expired(peer, group, now_ns)
+        and grace.has_grace_expired(state, peer, group, now_ns)
     )
+
+
+def current_incarnation(state: EngineState, peer: PeerView, now_ns: int) -> int:
+    """Return the peer's incarnation (its run of hbcored) to record when the peer is confirmed to be off.
+
+    If this node started after the peer was lost, it knows the peer's incarnations only from votes. The current Unix
+    time is then used, because incarnations are numbered by their start time.
+    """
+    voted_incarnations = [
+        group.election.incarnation for group in state.groups.values() if group.election.vote == peer.name
+    ]
+    return max(peer.incarnation or state.unix_s(now_ns), *voted_incarnations, 1)

@@ -15,7 +15,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.engine.membership.connectivity import ConnectivityCheck
-from hbcore.engine.membership.off import Confirmation
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.events import HeartbeatReceived
@@ -36,6 +35,30 @@ LATE_WINDOW_NS = 300 * SECOND  # period over which late heartbeats are counted
 MAX_LATE_RECORDS = 256  # per link
 ONE_WAY_ALARM_NS = 2 * SECOND  # shorter one-way periods are normal while a peer restarts
 INFINITE_AGE_NS = 1 << 62
+
+
+class Confirmation(Struct, frozen=True):
+    """The statement of a fence device or an operator that a node is off.
+
+    Attributes:
+        serial: Distinguishes it from earlier ones: the engine time of a local one, the version of a replicated one.
+        incarnation: The run of hbcored on that node to which it applies.
+        by_device: A fence device made it.
+        by_operator: An operator made it, or repeated that of a device.
+        at_s: The Unix time of a replicated one, which may arrive much later. None for a local one.
+        is_lockout: It says only that the node cannot write to the shared disks.
+    """
+
+    serial: int
+    incarnation: int
+    by_device: bool
+    by_operator: bool
+    at_s: int | None = None
+    is_lockout: bool = False
+
+    def predates(self, unix_s: int) -> bool:
+        """True if this is a replicated confirmation that was made before `unix_s`."""
+        return self.at_s is not None and self.at_s < unix_s
 
 
 class PeerGroupHistory(Struct):

@@ -11,7 +11,7 @@ from collections.abc import Container
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import dependents, home, maintenance
+from hbcore.engine.policy import dependents, exclusion, forced_quorum, home, maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
@@ -127,7 +127,7 @@ def _check_scope(state: EngineState, command: Command) -> None:
 
 
 def _check_cluster(state: EngineState, now_ns: int) -> None:
-    if state.find_forced_node(now_ns) or not quorum.can_accept_commands(state, now_ns):
+    if forced_quorum.find_forced_node(state, now_ns) or not quorum.can_accept_commands(state, now_ns):
         raise CommandRefusedError("maintenance-no-majority")
     for node in state.config.nodes:
         if state.is_being_fenced(node):
@@ -195,4 +195,4 @@ def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:
         return instances[0]
     if current := state.maintenance_of(group.name):
         return current.owner
-    return next(iter(state.active_nodes(group, now_ns)), "")
+    return next(iter(exclusion.active_nodes(state, group, now_ns)), "")

@@ -37,6 +37,7 @@ from hbcore.engine.policy import (
     delayed_takeover,
     dependents,
     eligibility,
+    exclusion,
     fence_causes,
     forced_quorum,
     health,
@@ -957,7 +958,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
 def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, str], now_ns: int) -> PlanStep:
     """Return the step that starts a stopped group on its node in `targets`, or says for which group it waits."""
     holder = locate_group(state, group, now_ns)
-    if state.quorum_forced and not holder and group.exclusive and state.unfenced_nodes(now_ns):
+    if state.quorum_forced and not holder and group.exclusive and exclusion.unfenced_nodes(state, now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     if holder in state.absent_nodes(now_ns) and find_active_node(state, group, now_ns):
         return PlanStep("start", group.name, holder)  # it has missed the stop, and may still run the group
@@ -1194,7 +1195,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         raise CommandRefusedError("fence-witness-unprobed", node=command.node)
     for group in filter(state.ignores, state.groups.values()):  # without a live server for it, nothing would start
         servers = state.live_peers(now_ns).intersection(group.definition.prefer)
-        is_held = state.peers[command.node] in state.silent_holders(group, now_ns)
+        is_held = state.peers[command.node] in exclusion.silent_holders(state, group, now_ns)
         if servers and is_held and not _is_probed_by_server(state, command.node, [group], now_ns):
             raise CommandRefusedError("fence-excluded-unprobed", node=command.node, other=min(servers))
     trusts_arp = state.config.trusts_arp and not command.ignore_arp
@@ -1202,7 +1203,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         _require_silence(state, command.node, now_ns)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("confirm-off-warning", (("node", command.node),))]
-    incarnation = state.current_incarnation(state.peers[command.node], now_ns)
+    incarnation = off.current_incarnation(state, state.peers[command.node], now_ns)
     overrides: list[Override] = []
     if command.ignore_arp:
         warnings.append(("ignore-arp-warning", (("node", command.node),)))
@@ -1257,7 +1258,7 @@ def _warn_of_missed_changes(state: EngineState) -> Iterator[tuple[str, MessageAr
 def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
     """Raise CommandRefusedError if address probes contradict that the node is off, or are about to tell."""
     for group in state.groups.values():
-        if state.uses_majority and state.peers[node] not in state.silent_holders(group, now_ns):
+        if state.uses_majority and state.peers[node] not in exclusion.silent_holders(state, group, now_ns):
             continue
         # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
         if (state.uses_majority or state.peer_macs) and group.address_probe.is_peer_answering(now_ns):
@@ -1294,7 +1295,7 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
             return False
         holders = {
             peer.name
-            for peer in state.silent_holders(group, now_ns)
+            for peer in exclusion.silent_holders(state, group, now_ns)
             if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)
         }
         prerequisites = (*group.definition.starts_after, *group.definition.runs_with)
@@ -1322,7 +1323,7 @@ def _is_probed_by_server(state: EngineState, node: str, groups: Iterable[Group],
     ]
     probed = {report.group for peer in observers for report in peer.report.groups if report.holders_silent}
     target = state.peers[node]
-    held = {group.wire_id for group in groups if target in state.silent_holders(group, now_ns)}
+    held = {group.wire_id for group in groups if target in exclusion.silent_holders(state, group, now_ns)}
     return bool(held) and held <= probed
 
 

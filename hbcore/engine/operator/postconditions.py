@@ -19,7 +19,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import REACHABLE_STATES
 from hbcore.engine.operator import pins, undo
-from hbcore.engine.policy import eligibility, health, home, maintenance
+from hbcore.engine.policy import eligibility, exclusion, health, home, maintenance
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
@@ -388,7 +388,7 @@ def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> b
 
 def _may_run_on_absent_node(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
     if state.uses_majority:  # a non-exclusive group ends with its lease, which needs the votes of this majority
-        return peer.name in state.nodes_not_stopped(group, now_ns)
+        return peer.name in exclusion.nodes_not_stopped(state, group, now_ns)
     if off.permits(state, peer, Purpose.STOP_WAITING, now_ns):
         return False
     probe = group.address_probe

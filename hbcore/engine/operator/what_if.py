@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import health, home, replication
+from hbcore.engine.policy import health, home, protection_gaps, replication
 from hbcore.engine.policy.constraints import ConstraintIndex, NodeOptions, assign_nodes
 from hbcore.engine.policy.target_placement import Assumptions, find_active_node, find_candidate_blocker, place_groups
 from hbcore.engine.state import EngineState
@@ -289,6 +289,6 @@ def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:
     if not state.uses_majority or not group.exclusive:
         return False
     if node == state.node_name:
-        return state.is_watchdog_proof(group)
+        return protection_gaps.is_watchdog_proof(state, group)
     report = state.peers[node].group_report(group.wire_id)
     return report is not None and report.armed

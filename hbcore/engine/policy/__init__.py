@@ -12,7 +12,7 @@ Ownership is decided in one of two modes, which both implement `interface.Owners
 
 The other modules serve both modes:
 
-* `eligibility` decides which nodes can run a group.
+* `eligibility` decides which nodes can run a group, and `exclusion` where else it may still be running.
 * `target_placement` says where each group belongs, and `placement` decides when its owner moves it there.
 * `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `runs_with`, `starts_after` and `prefers_apart`.

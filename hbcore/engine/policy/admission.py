@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from hbcore.engine.membership import off
-from hbcore.engine.policy import dependents, moves
+from hbcore.engine.policy import dependents, exclusion, moves
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
@@ -164,10 +164,10 @@ def check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns:
 
 
 def _list_unaccounted_nodes(state: EngineState, now_ns: int) -> list[str]:
-    """Return the servers that are out of contact and may run something, and the `EngineState.unfenced_nodes`."""
+    """Return the servers that are out of contact and may run something, and the `exclusion.unfenced_nodes`."""
     silent = [peer for peer in state.server_peers if not peer.is_in_contact(now_ns)]
     unaccounted = {peer.name for peer in silent if not off.runs_nothing(state, peer, now_ns)}
-    return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
+    return sorted(unaccounted.union(exclusion.unfenced_nodes(state, now_ns)))
 
 
 def _runs_older_version(state: EngineState, now_ns: int) -> bool:

@@ -57,7 +57,12 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
                 or (reports[name].ownership is OwnershipState.RELEASED and is_abandoned)
             )
         else:
-            was_owner = state.is_assigned_to_peer(group)
+            was_owner = _is_assigned_to_peer(state, group)
         if was_owner and peer.state(now_ns) is PeerState.LOST and not off.is_departure_relayed(state, peer):
             return name
     return ""
+
+
+def _is_assigned_to_peer(state: EngineState, group: Group) -> bool:
+    """True in two-node mode if this node's own record says that the group has had an owner, and is not its own."""
+    return not state.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned

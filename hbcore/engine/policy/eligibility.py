@@ -21,7 +21,17 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import definition_differs
-from hbcore.engine.policy import constraints, delayed_takeover, dependents, health, home, replication
+from hbcore.engine.operator.overrides import CATCH_UP_HEARTBEATS
+from hbcore.engine.policy import (
+    constraints,
+    delayed_takeover,
+    dependents,
+    exclusion,
+    health,
+    home,
+    maintenance,
+    replication,
+)
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
@@ -164,6 +174,35 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     return not was_running_here and state.peer.state(now_ns) is PeerState.LOST
 
 
+def is_catching_up(state: EngineState, now_ns: int) -> bool:
+    """True while a peer that has come into contact may have overrides, such as a stop, that this node lacks."""
+    return any(
+        not peer.has_matched_overrides
+        and peer.is_in_contact(now_ns)
+        and peer.report.overrides_digest != 0  # without a working daemon, the peer sends none
+        and peer.report.mode is not NodeMode.UNMANAGED
+        and peer.two_way_for_ns(now_ns) < CATCH_UP_HEARTBEATS * state.lease.keepalive_ns
+        for peer in state.peers.values()
+    )
+
+
+def is_ping_failure_actionable(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a ping target that answers only other nodes justifies moving the group away from this node.
+
+    Routers treat ICMP as low-priority traffic. If the target still answers ARP or Neighbor Discovery, or answers
+    pings intermittently, a non-exclusive group therefore moves only after the grace period. An exclusive group
+    always waits that long, and stays for as long as the target answers ARP.
+    """
+    check = state.connectivity.get(group.environment.ping_target)
+    if check is None or group.lifecycle.stopped:
+        return True
+    seen_ns = group.address_probe.ping_target_seen_ns
+    answers_arp = seen_ns > 0 and now_ns - seen_ns <= state.lease.grace_ns
+    if now_ns - check.silent_since_ns < state.lease.grace_ns:
+        return not group.exclusive and not answers_arp and not check.is_flapping(now_ns)
+    return not group.exclusive or not answers_arp
+
+
 def awaits_network(group: Group) -> bool:
     """True if an active exclusive group keeps its services, although one of its addresses cannot be placed here.
 
@@ -206,7 +245,7 @@ def _maintenance_blockers(state: EngineState, node: str, group: Group, now_ns: i
         yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
     elif group.lifecycle.has_instance and not group.frozen:
         return  # resources that run here may still be claimed, which starts nothing
-    elif state.is_held_for_maintenance(group, now_ns):
+    elif maintenance.is_held_for_maintenance(state, group, now_ns):
         yield Blocker.MAINTENANCE
     if state.is_in_maintenance(node):
         yield Blocker.NODE_MAINTENANCE
@@ -260,19 +299,19 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.TAKEOVER_SCHEDULED
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
-    lacks_version = state.is_outdated or state.is_disputed(group)
+    lacks_version = state.is_outdated or _is_disputed(state, group)
     lacks_state = group.exclusive and state.overrides.is_lost
     if (lacks_version or lacks_state) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
         yield Blocker.STATE_LOST if lacks_state else Blocker.CONFIG_DIFFERS
     if state.uses_majority and _is_cut_off(state, group, now_ns):
         yield Blocker.CUT_OFF
     if state.uses_majority and group.exclusive and not group.is_owner:
-        if state.unfenced_nodes(now_ns):
+        if exclusion.unfenced_nodes(state, now_ns):
             yield Blocker.UNFENCED
         vote = group.election.vote  # that node is the expected owner, which stops the group before a move
-        if any(node != vote for node in state.unprobed_nodes(group, now_ns)):
+        if any(node != vote for node in exclusion.unprobed_nodes(state, group, now_ns)):
             yield Blocker.UNPROBED
-        if vote and any(node != vote for node in state.active_nodes(group, now_ns)):
+        if vote and any(node != vote for node in exclusion.active_nodes(state, group, now_ns)):
             yield Blocker.ACTIVE_ELSEWHERE
         if _rests_on_confirmation(state, group, now_ns):
             if group.address_probe.address_status(now_ns) is VipStatus.PEER:
@@ -284,12 +323,23 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.CHANGE_PENDING
 
 
+def _is_disputed(state: EngineState, group: Group) -> bool:
+    """True if a peer defines the group differently under this node's version number."""
+    number = state.config.version.number
+    return any(
+        peer.report.config_digest != state.config_sync.digest
+        and peer.report.config_version.number == number
+        and definition_differs(peer, group)
+        for peer in state.peers.values()
+    )
+
+
 def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
 
     See docs/design/two-nodes.md#table.
     """
-    confirmations = (off.find_replicated(state, peer) for peer in state.silent_holders(group, now_ns))
+    confirmations = (off.find_replicated(state, peer) for peer in exclusion.silent_holders(state, group, now_ns))
     return any(confirmation is not None and confirmation.by_operator for confirmation in confirmations)
 
 
@@ -299,7 +349,7 @@ def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:
     return (
         check is not None
         and check.answers_peer_only(now_ns)
-        and state.is_ping_failure_actionable(group, now_ns)
+        and is_ping_failure_actionable(state, group, now_ns)
         and any(
             peer_report.connectivity is Connectivity.OK and not any(_node_blockers(state, name, group, now_ns))
             for name, peer_report in state.reports.of(group).items()

@@ -20,10 +20,10 @@ from enum import StrEnum
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
-from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership import grace, off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import eligibility, influence, replication
+from hbcore.engine.policy import eligibility, exclusion, influence, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -62,7 +62,7 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
         if not _is_expendable(state, peer, now_ns):
             return Obstacle.PEER_NEEDED
         cause = FenceCause.STOP_FAILED
-    elif not state.has_grace_expired(peer, group, now_ns):
+    elif not grace.has_grace_expired(state, peer, group, now_ns):
         return Obstacle.GRACE_PERIOD
     elif _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
@@ -89,7 +89,7 @@ def _is_bystander(state: EngineState, peer: PeerView, group: Group, now_ns: int)
     That happens after a blackout. A node that has run the group may have writes that no other node has, so an operator
     decides its fate.
     """
-    return state.uses_majority and peer.name not in state.active_nodes(group, now_ns)
+    return state.uses_majority and peer.name not in exclusion.active_nodes(state, group, now_ns)
 
 
 def is_fencing_withheld(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -179,14 +179,14 @@ def _would_fail_again(group: Group, uptime_ns: int) -> bool:
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only nodes that must be fenced, and can all be spared, keep this node from starting the group."""
     is_unstarted = group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running
-    if not is_unstarted and not (group.is_owner and state.nodes_delaying_edit(group, now_ns)):
+    if not is_unstarted and not (group.is_owner and exclusion.nodes_delaying_edit(state, group, now_ns)):
         return False
     blocked = {name for name, report in state.reports.of(group).items() if report.is_blocked}
     if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
         return False
     return all(
-        name in blocked or state.has_grace_expired(state.peers[name], group, now_ns)
-        for name in state.nodes_not_stopped(group, now_ns)
+        name in blocked or grace.has_grace_expired(state, state.peers[name], group, now_ns)
+        for name in exclusion.nodes_not_stopped(state, group, now_ns)
     )
 
 
@@ -216,7 +216,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     if not state.can_fence(peer.name, group) or off.permits(state, peer, Purpose.SKIP_FENCING, now_ns, group):
         return False
     is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
-    delays_edit = contact is PeerState.LOST and peer.name in state.nodes_delaying_edit(group, now_ns)
+    delays_edit = contact is PeerState.LOST and peer.name in exclusion.nodes_delaying_edit(state, group, now_ns)
     if group.is_owner and not is_vetoed and not delays_edit:
         return False
     report = peer.group_report(group.wire_id)
@@ -226,7 +226,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     if contact is not PeerState.LOST and not (is_vetoed or is_active or is_kept):
         return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
-        suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
+        suspects = {group.election.vote, *exclusion.nodes_not_stopped(state, group, now_ns)} & state.peers.keys()
         # A voter that has rebooted lacks the server's last report. It needs a proof, but may not be entitled to fence.
         claimed_ns = now_ns - group.election.since_ns if group.election.vote == state.node_name else 0
         if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name in group.definition.prefer:
@@ -304,7 +304,7 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
         return Obstacle.NEEDS_PROOF  # the servers saw a shutdown that this node has missed
     if group.definition.has_manual_failover and not _is_bystander(state, owner, group, now_ns):
         return Obstacle.NEEDS_PROOF
-    return Obstacle.FENCING if state.has_grace_expired(owner, group, now_ns) else Obstacle.GRACE_PERIOD
+    return Obstacle.FENCING if grace.has_grace_expired(state, owner, group, now_ns) else Obstacle.GRACE_PERIOD
 
 
 def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> str:

@@ -118,7 +118,7 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
         limit_ns = compute_attempt_limit_ns(state.config, peer.name, peer.fence_delay_ns)
         expires_s = state.unix_s(now_ns) + limit_ns // SECOND
         state.put_override(FencingOverride(peer.name, state.node_name, expires_s=expires_s), now_ns)
-    incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
+    incarnation = off.current_incarnation(state, peer, now_ns) if state.uses_majority else peer.incarnation
     # A node that is back before it counts as lost would block the group again, and be fenced forever.
     min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
     lacks_sbd = _lacks_sbd(state, peer)

@@ -2,7 +2,7 @@
 
 `hbctl cluster force-quorum` sets an override that names this node's incarnation (the current run of hbcored), so it
 survives a reload but not a reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. It never
-replaces fencing: see `EngineState.unfenced_nodes`.
+replaces fencing: see `exclusion.unfenced_nodes`.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import exclusion
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
@@ -30,7 +31,7 @@ def require_forcible(state: EngineState, now_ns: int) -> None:
     """Raise CommandRefusedError unless quorum can be forced now."""
     if not state.uses_majority:
         raise CommandRefusedError("force-two-nodes")
-    if forced_node := state.find_forced_node(now_ns):
+    if forced_node := find_forced_node(state, now_ns):
         raise CommandRefusedError("force-already", node=forced_node)
     if quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns)):
         raise CommandRefusedError("force-has-quorum")
@@ -97,7 +98,7 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
     if not state.quorum_forced or election.vote != state.node_name or election.after_seq > state.durable_seq:
         return
     if group.is_owner or (
-        (not group.exclusive or not state.unfenced_nodes(now_ns))
+        (not group.exclusive or not exclusion.unfenced_nodes(state, now_ns))
         and not quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     ):
         election.record_majority(now_ns)
@@ -144,3 +145,10 @@ def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     return all(report is not None and report.vote == own_vote for report in reports) or any(
         report is not None and report.ownership is OwnershipState.HOLDS for report in reports
     )
+
+
+def find_forced_node(state: EngineState, now_ns: int) -> str:
+    """Return the node, this one or a live peer, on which quorum is forced; "" if there is none."""
+    if state.quorum_forced:
+        return state.node_name
+    return min((name for name in state.live_peers(now_ns) if state.is_forced_peer(state.peers[name])), default="")

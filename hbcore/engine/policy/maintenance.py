@@ -55,6 +55,24 @@ def update(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: in
 # -- Entry -------------------------------------------------------------------------------------------------------------
 
 
+def reports_frozen(state: EngineState, group: Group) -> bool:
+    """True if the group is frozen here, on disk too, and its reported state reflects the current override."""
+    if not group.frozen or group.maintenance_seq > state.durable_seq:
+        return False
+    override = state.maintenance_of(group.name)
+    return override is None or override.version == group.maintenance_version
+
+
+def is_held_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is in maintenance according to this node or a live peer, so that it must not start."""
+    return state.maintenance_of(group.name) is not None or any(
+        (report := peer.group_report(group.wire_id)) is not None
+        and report.frozen
+        and peer.state(now_ns) in REACHABLE_STATES
+        for peer in state.peers.values()
+    )
+
+
 def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the peers that must still store the group's current maintenance override.
 
@@ -71,7 +89,7 @@ def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[s
 
 def find_unfrozen_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the nodes, possibly including this one, for which the group's maintenance is still waiting."""
-    return [*([] if state.reports_frozen(group) else [state.node_name]), *find_unfrozen_peers(state, group, now_ns)]
+    return [*([] if reports_frozen(state, group) else [state.node_name]), *find_unfrozen_peers(state, group, now_ns)]
 
 
 def _has_frozen(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

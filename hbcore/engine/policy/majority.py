@@ -19,7 +19,7 @@ from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import REACHABLE_STATES
-from hbcore.engine.policy import delayed_takeover, eligibility, home, moves
+from hbcore.engine.policy import delayed_takeover, eligibility, exclusion, home, moves
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
@@ -28,6 +28,7 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, NodeMode, OwnershipState
+from hbcore.model.timing import address_lifetime_s, extend_to_deadtime
 
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
@@ -176,7 +177,7 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
 
     That is the case if it has left, is down, or is live and has probed the same definition of the group.
     """
-    if state.is_idle_and_outdated(peer, group, now_ns):
+    if exclusion.is_idle_and_outdated(state, peer, group, now_ns):
         return True
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
@@ -199,7 +200,7 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
 def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a peer that also runs this exclusive group and has a better claim than this node; "" if none does.
 
-    A majority decides. Without one, `EngineState.is_outranked_by` does.
+    A majority decides. Without one, `exclusion.is_outranked_by` does.
     """
     reports = state.reports.live(group, now_ns)
     for node in _live_active_nodes(state, group, now_ns):
@@ -207,7 +208,9 @@ def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
         if holder_report.vote != vote:
             continue
         elected = sum(report.vote == vote for report in reports.values()) >= state.majority
-        outranks = state.is_outranked_by(state.peers[node], group, wins_tie=state.is_ranked_higher(group, node))
+        outranks = exclusion.is_outranked_by(
+            state, state.peers[node], group, wins_tie=_is_ranked_higher(state, group, node)
+        )
         if elected or outranks:
             return node
     return ""
@@ -243,7 +246,7 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
     if not group.exclusive:
         return []
     reports = state.reports.live(group, now_ns)
-    active = [node for node in state.active_nodes(group, now_ns) if node in reports]
+    active = [node for node in exclusion.active_nodes(state, group, now_ns) if node in reports]
 
     def rank_claim(node: str) -> tuple[bool, bool, bool, int]:
         report = reports[node]
@@ -252,6 +255,12 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
         return is_incomplete_stray, report.vote != state.encode_vote(node), report.stray, -report.epoch
 
     return sorted(active, key=rank_claim)
+
+
+def _is_ranked_higher(state: EngineState, group: Group, node: str) -> bool:
+    """True if `node` ranks above this node for the group."""
+    ranking = state.rank_nodes(group)
+    return node in ranking and (state.node_name not in ranking or ranking.index(node) < ranking.index(state.node_name))
 
 
 def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -285,7 +294,7 @@ def _find_withdrawal_obstacle(state: EngineState, group: Group, now_ns: int) -> 
             return ""
         return Obstacle.NEEDS_PROOF if peer.state(now_ns) is PeerState.LOST else Obstacle.INITDEAD
     report = peer.group_report(group.wire_id)
-    expired = now_ns - peer.lost_at_ns() >= state.address_lifetime_ns(peer)
+    expired = now_ns - peer.lost_at_ns() >= _address_lifetime_ns(state, peer)
     is_harmless = report is None or report.armed or not group.definition.addresses or expired
     return "" if is_harmless else Obstacle.OWNER_MAY_SERVE
 
@@ -303,6 +312,11 @@ def _is_vote_superseded(state: EngineState, group: Group, now_ns: int) -> bool:
         and report.epoch > group.ownership.epoch
         for node, report in state.reports.live(group, now_ns).items()
     )
+
+
+def _address_lifetime_ns(state: EngineState, peer: PeerView) -> int:
+    """Return the lifetime (`valid_lft`) of a peer's non-exclusive addresses."""
+    return address_lifetime_s(extend_to_deadtime(state.lease, peer.deadtime_ns)) * SECOND
 
 
 def _peer_candidates(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -387,7 +401,7 @@ def _find_election_obstacle(state: EngineState, group: Group, now_ns: int) -> st
     """Return why no election can begin, or "". The head start of the group's target counts from the end of these."""
     if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
         return _name_missing_votes(state, now_ns)
-    if group.lifecycle.stopped and state.is_catching_up(now_ns):
+    if group.lifecycle.stopped and eligibility.is_catching_up(state, now_ns):
         return Obstacle.CATCHING_UP
     return "" if home.is_settled(state, group, now_ns) else Obstacle.HOME_UNSETTLED
 
@@ -432,9 +446,9 @@ def _find_win_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
 
 
 def _find_unstopped_blocker(state: EngineState, group: Group, now_ns: int) -> str:
-    if not state.nodes_not_stopped(group, now_ns):
+    if not exclusion.nodes_not_stopped(state, group, now_ns):
         return ""
-    return Blocker.ACTIVE_ELSEWHERE if state.active_nodes(group, now_ns) else Blocker.UNPROBED
+    return Blocker.ACTIVE_ELSEWHERE if exclusion.active_nodes(state, group, now_ns) else Blocker.UNPROBED
 
 
 def _name_missing_votes(state: EngineState, now_ns: int) -> str:
@@ -446,7 +460,7 @@ def _must_withhold_vote(state: EngineState, group: Group, candidate: str, now_ns
 
     If the candidate has a newer version, it suffices that a server has probed the definition in that version.
     """
-    nodes = set(state.nodes_not_stopped(group, now_ns))
+    nodes = set(exclusion.nodes_not_stopped(state, group, now_ns))
     version = state.peers[candidate].report.config_version
     if version.number > state.config.version.number:
         for node, report in state.reports.live(group, now_ns).items():
@@ -529,7 +543,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if group.exclusive and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped
         return
     higher_ranked = next(
-        (node for node in _peer_candidates(state, group, now_ns) if state.is_ranked_higher(group, node)), ""
+        (node for node in _peer_candidates(state, group, now_ns) if _is_ranked_higher(state, group, node)), ""
     )
     if (
         higher_ranked
@@ -602,7 +616,7 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
     if group.phase is GroupPhase.SUSPENDED:
         if not elected_ns:  # pulse has not counted a majority since the expiry
             return False
-        if group.ownership.acquired_by == "found" and state.nodes_not_stopped(group, now_ns):
+        if group.ownership.acquired_by == "found" and exclusion.nodes_not_stopped(state, group, now_ns):
             return False  # the lease expired before the group was adopted
     elif lifecycle.fully_running or (group.exclusive and lifecycle.has_started):
         return True

@@ -11,6 +11,7 @@ from hbcore.engine.groups.address_probe import ROUND_NS, VETO_INTERVAL_NS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.groups.ownership import INHERITED
+from hbcore.engine.policy import exclusion, two_node_inputs
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
@@ -62,7 +63,7 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if not inputs.peer_heard and inputs.peer is not PeerState.LEFT:
         return
     if report is None:
-        runs_nothing = inputs.peer is PeerState.LEFT or state.is_idle_and_outdated(state.peer, group, now_ns)
+        runs_nothing = inputs.peer is PeerState.LEFT or exclusion.is_idle_and_outdated(state, state.peer, group, now_ns)
         if runs_nothing and not group.is_owner and group.phase in UNSTARTED_PHASES:
             take_ownership(state, group, ownership.epoch + 1, now_ns, "bye")
         return
@@ -78,7 +79,7 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
                 ownership.lose(ownership.epoch)
         elif report.epoch >= ownership.epoch or lifecycle.is_stray:
             ownership.lose(max(report.epoch, ownership.epoch))
-    elif state.is_released_by_peer(group, now_ns) and group.phase in UNSTARTED_PHASES:
+    elif two_node_inputs.is_released_by_peer(state, group, now_ns) and group.phase in UNSTARTED_PHASES:
         peer_left = inputs.peer is PeerState.LEFT
         take_ownership(
             state, group, max(report.epoch, ownership.epoch + peer_left), now_ns, "bye" if peer_left else "release"
@@ -176,7 +177,7 @@ def begin_hold_off(state: EngineState, group: Group, now_ns: int) -> None:
 
     A peer that has declared this node lost may not hear of the release. It notices instead that the address has stopped
     answering, which it checks once a second (row S6). The hold-off is then extended so that the peer's claim comes
-    first. See also `EngineState.is_released_by_peer`.
+    first. See also `two_node_inputs.is_released_by_peer`.
     """
     lease = state.lease
     unheard = now_ns - state.peer.report_as_of_ns > lease.deadtime_ns

@@ -88,7 +88,7 @@ def _majority_gaps(state: EngineState, group: Group, key_bits: int) -> Iterator[
     An exclusive group waits for proof that its owner is off, so H5 affects it only if a watchdog provides that proof:
     the watchdog of a paused virtual machine is paused too.
     """
-    if not group.exclusive or state.is_watchdog_proof(group):
+    if not group.exclusive or is_watchdog_proof(state, group):
         yield "H5", ()
     yield from _guard_gaps(state, group)
     yield from _key_gaps(key_bits)
@@ -134,3 +134,8 @@ def protection_level(
         return "none" if "H6" in codes else "address"
     probe_can_veto = bool(group.definition.addresses) and "blind" not in codes
     return "two-node" if probe_can_veto or "H3" not in codes else "none"
+
+
+def is_watchdog_proof(state: EngineState, group: Group) -> bool:
+    """True if a majority may rely on this node's watchdog to end the exclusive group in time."""
+    return not state.pulse.watchdog_error and not group.environment.may_be_paused

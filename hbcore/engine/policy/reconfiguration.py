@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import admission, moves
+from hbcore.engine.policy import admission, forced_quorum, moves
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ClusterConfig, LinkConfig, Voters
@@ -133,7 +133,7 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
     for name in sorted(removed):
         if not off.permits(state, state.peers[name], Purpose.RECONFIGURE, now_ns):
             return "reload-node-not-stopped", name
-    forced = bool(state.find_forced_node(now_ns))
+    forced = bool(forced_quorum.find_forced_node(state, now_ns))
     for name, peer in state.peers.items():
         if name in removed or (forced and off.permits(state, peer, Purpose.RECONFIGURE, now_ns)):
             continue

@@ -16,7 +16,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
 from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.engine.membership import off
+from hbcore.engine.membership import grace, off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication_rules as rules
 from hbcore.engine.policy.replication_rules import ExclusionStep, ReplicaInputs
@@ -25,7 +25,7 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef, StaleData
 from hbcore.model.effects import OutdateReplica
 from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
-from hbcore.model.override import OutdateOverride, Tombstone
+from hbcore.model.override import FencingOverride, OutdateOverride, Tombstone
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 
 REQUEST_TTL_NS = 15 * SECOND  # a handler that has not asked for this long has exited
@@ -126,7 +126,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         and answer.done
         and (answer.token, answer.sender) == (request.token, peer.name),
         peer_off=_has_fresh_proof(state, replica, peer, now_ns) and not host_answers,
-        peer_silent=(peer.left or state.has_grace_expired(peer, group, now_ns)) and not host_answers,
+        peer_silent=(peer.left or grace.has_grace_expired(state, peer, group, now_ns)) and not host_answers,
         can_fence=can_fence,
     )
 
@@ -265,7 +265,7 @@ def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int)
     waiting = [one for one in group.replicas if one.is_handler_waiting and (group.is_owner or one.reported.primary)]
     if not waiting or peer is not find_peer(state, group):
         return False
-    return (peer.left or state.has_grace_expired(peer, group, now_ns)) and any(
+    return (peer.left or grace.has_grace_expired(state, peer, group, now_ns)) and any(
         rules.decide_exclusion(collect_inputs(state, group, replica, now_ns)) is ExclusionStep.FENCE
         for replica in waiting
     )
@@ -343,7 +343,7 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
         if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
             replica.request = None
         peer = find_peer(state, group)
-        replica.record_fencing(state.find_fence_attempt(peer.name), off.find_power_loss(state, peer, now_ns), now_ns)
+        replica.record_fencing(_find_fence_attempt(state, peer.name), off.find_power_loss(state, peer, now_ns), now_ns)
         report = peer.group_report(group.wire_id)
         if report is not None and (report.replicas_protected or _is_probed(report)):
             replica.peer_protected = report.replicas_protected
@@ -409,3 +409,9 @@ def confirm_promotion(group: Group, now_ns: int) -> None:
     for replica in group.replicas:
         if not replica.state.primary:
             replica.confirmed_until_ns = now_ns + CONFIRMATION_TTL_NS
+
+
+def _find_fence_attempt(state: EngineState, node: str) -> int:
+    """Return a number that identifies the current attempt, by any node, to fence `node`; 0 if there is none."""
+    announcement = state.overrides.get(FencingOverride, node)
+    return announcement.version if announcement is not None else 0

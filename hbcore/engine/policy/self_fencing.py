@@ -9,7 +9,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility
+from hbcore.engine.policy import eligibility, exclusion
 from hbcore.engine.policy.fence_causes import TAKEOVER_IGNORES, can_replace
 from hbcore.engine.state import EngineState
 
@@ -38,7 +38,7 @@ def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
 def _is_only_obstacle(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group should run, and is known to be stopped everywhere but here."""
     is_wanted = state.is_enabled(group.name) and not group.is_removed
-    return is_wanted and not state.nodes_not_stopped(group, now_ns)
+    return is_wanted and not exclusion.nodes_not_stopped(state, group, now_ns)
 
 
 def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:

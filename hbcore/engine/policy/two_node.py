@@ -14,9 +14,9 @@ from hbcore.engine.groups.lifecycle import (
     GroupPhase,
     OwnershipLoss,
 )
-from hbcore.engine.membership import off
+from hbcore.engine.membership import grace, off
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.policy import eligibility, ownership_transfer
+from hbcore.engine.policy import eligibility, exclusion, ownership_transfer, two_node_inputs
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import (
@@ -359,7 +359,7 @@ def _refine_row_obstacle(
             return Obstacle.UNREADABLE
         case Obstacle.ONE_WAY if state.peer.is_late(now_ns):  # its last echo expires before the deadtime
             return Obstacle.PEER_LATE
-        case Obstacle.OWNERSHIP_UNVERIFIED if state.unprobed_nodes(group, now_ns):
+        case Obstacle.OWNERSHIP_UNVERIFIED if exclusion.unprobed_nodes(state, group, now_ns):
             return Obstacle.PEER_PROBING
         case Obstacle.HOST_ANSWERS | Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
             is_only_assumed = not state.peer_base_ips and not state.peer.heard_ns  # there is no address to probe
@@ -404,7 +404,7 @@ def _find_stop_doubt(state: EngineState, group: Group, inputs: DecisionInputs, n
         # Its heartbeats may be of any age, so a report that the group has stopped proves nothing: it may have accepted
         # this node's release since. Its own release does, because it takes the group back only with another release,
         # or with proof that this node is off.
-        return "" if is_timed or state.has_last_release(group) else Obstacle.ONE_WAY
+        return "" if is_timed or two_node_inputs.has_last_release(state, group) else Obstacle.ONE_WAY
     if not is_timed:
         return Obstacle.NEEDS_PROOF
     return Obstacle.PEER_STOPPING if _may_still_be_stopping(state, group, now_ns) else ""
@@ -416,7 +416,7 @@ def _may_still_be_stopping(state: EngineState, group: Group, now_ns: int) -> boo
     silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
     peer_lease = extend_to_deadtime(state.lease, peer.deadtime_ns)
     required_ns = unfenced_takeover_ns(peer_lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
-    return min(silent_ns, state.unreachable_for_ns(peer, group, now_ns)) < required_ns
+    return min(silent_ns, grace.unreachable_for_ns(state, peer, group, now_ns)) < required_ns
 
 
 def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
@@ -446,7 +446,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
     probed = (
         inputs.vip is VipStatus.NONE or inputs.fenced or group.address_probe.round_start_ns >= group.claim.started_ns
     )
-    network_verified = inputs.fenced or state.network_verified_ns(group, now_ns) >= group.claim.started_ns
+    network_verified = inputs.fenced or network_verified_ns(state, group, now_ns) >= group.claim.started_ns
     if now_ns - group.claim.started_ns < _claim_duration_ns(state, inputs) or not probed or not network_verified:
         return  # a silent address is known to be free only if this node's network has worked since the claim began
     ownership_transfer.take_ownership(
@@ -472,3 +472,16 @@ def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
     if not inputs.exclusive and owner_is_silent and inputs.connectivity is Connectivity.OK:
         return state.lease.keepalive_ns
     return state.lease.claim_ns
+
+
+def network_verified_ns(state: EngineState, group: Group, now_ns: int) -> int:
+    """Return the send time of the last answered request that proves the group's network works here.
+
+    The proof is a reply from the ping target or, while that check is suspended, from a neighbor. The status alone
+    is not enough: a check stays OK for a lease after its last reply, so the network may have been down ever since
+    the address fell silent.
+    """
+    check = state.connectivity.get(group.environment.ping_target)
+    if check is None:
+        return now_ns  # there is no ping target to verify it with (protection gap H3)
+    return max(check.last_success_ns, group.address_probe.neighbour_seen_ns if check.suspended else 0)

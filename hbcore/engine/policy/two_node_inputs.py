@@ -5,12 +5,13 @@ from __future__ import annotations
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.policy import health, home
+from hbcore.engine.policy import eligibility, exclusion, health, home
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.engine.state import EngineState
-from hbcore.model.heartbeat import (
-    OwnershipState,
-)
+from hbcore.model.config import MS
+from hbcore.model.heartbeat import OwnershipState
+
+NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 
 
 def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionInputs:
@@ -38,14 +39,14 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         peer_host_alive=host_alive,
         exclusive=group.exclusive,
         has_ownership=group.ownership.assigned,
-        peer_released=state.is_released_by_peer(group, now_ns),
+        peer_released=is_released_by_peer(state, group, now_ns),
         connectivity_stable=stable,
         peer_holds=peer_ownership is OwnershipState.HOLDS,
         peer_claims=peer_ownership is OwnershipState.CLAIMS,
         peer_knows_epoch=peer_epoch >= group.ownership.epoch,
-        peer_outranks=state.is_outranked_by(state.peer, group, wins_tie=not state.is_preferred(group)),
+        peer_outranks=exclusion.is_outranked_by(state, state.peer, group, wins_tie=not state.is_preferred(group)),
         peer_only_ping_replies=peer_only_replies
-        if peer_only_replies and state.is_ping_failure_actionable(group, now_ns)
+        if peer_only_replies and eligibility.is_ping_failure_actionable(state, group, now_ns)
         else 0,
         peer_ready=peer_report is not None
         and peer_report.ready
@@ -54,7 +55,7 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         and not health.find_blocker(state, group, state.peer.name, now_ns),
         peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= state.lease.lease_ns
         and group.address_probe.peer_host_seen_ns > 0,
-        neighbour_reachable=state.has_recent_neighbour_reply(group, now_ns),
+        neighbour_reachable=has_recent_neighbour_reply(state, group, now_ns),
         peer_loss_settled=group.settled,
         one_way_for_deadtime=state.peer.not_two_way_ns(now_ns) >= max(state.lease.deadtime_ns, state.peer.deadtime_ns),
         fenced=off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns, group)
@@ -65,6 +66,40 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         peer_mac_known=bool(state.peer_macs),
         in_hold_off=now_ns < group.ownership.hold_off_until_ns,
     )
+
+
+def is_released_by_peer(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the peer has released the group with a higher epoch, or has just left cleanly (row S2).
+
+    A release counts only if it is certainly no older than a deadtime, the period in which the peer will not claim
+    the group back. This excludes a release delayed by a slow link or by a local stall.
+    """
+    peer_state = state.peer.state(now_ns)
+    if peer_state is PeerState.LEFT:
+        return not group.is_owner and not state.peer.is_departure_stale(now_ns)
+    deadtime_ns = state.lease.deadtime_ns
+    return (
+        peer_state in (PeerState.TWO_WAY, PeerState.ONE_WAY)
+        and now_ns - state.peer.report_as_of_ns <= min(deadtime_ns, state.peer.deadtime_ns or deadtime_ns)
+        and has_last_release(state, group)
+    )
+
+
+def has_last_release(state: EngineState, group: Group) -> bool:
+    """True if the peer reports a release of the group, of any age, with a higher epoch than this node's.
+
+    It does not count while the peer takes this node for shut down. The peer then has not accepted a heartbeat of
+    this incarnation, and may claim the group back without any further proof (docs/design/two-nodes.md#proof).
+    """
+    report = state.peer.group_report(group.wire_id)
+    if report is None or state.peer.report.departures:
+        return False
+    return report.ownership is OwnershipState.RELEASED and report.epoch > group.ownership.epoch
+
+
+def has_recent_neighbour_reply(state: EngineState, group: Group, now_ns: int) -> bool:
+    seen_ns = group.address_probe.neighbour_seen_ns
+    return seen_ns > 0 and now_ns - seen_ns <= NEIGHBOUR_FRESH_NS
 
 
 def _address_status(state: EngineState, group: Group, now_ns: int) -> VipStatus:

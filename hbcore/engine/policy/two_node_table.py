@@ -73,7 +73,7 @@ class DecisionInputs(Struct, frozen=True):
         peer_claims: The peer reports that it is claiming the group.
         peer_knows_epoch: The peer's report has at least this node's epoch. If not, the peer's claim may predate this
             node's ownership.
-        peer_outranks: The peer has the better claim if both hold the group (`EngineState.is_outranked_by`).
+        peer_outranks: The peer has the better claim if both hold the group (`exclusion.is_outranked_by`).
         peer_only_ping_replies: The number of consecutive ping replies that the peer received more than one deadtime
             after this node's last reply.
         peer_ready: The peer reports that it can start the group.

@@ -9,9 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy.two_node_inputs import decision_inputs
+from hbcore.engine.policy import two_node, two_node_inputs
+from hbcore.engine.policy.two_node_inputs import NEIGHBOUR_FRESH_NS, decision_inputs
 from hbcore.engine.policy.two_node_table import DecisionInputs
-from hbcore.engine.state import NEIGHBOUR_FRESH_NS
 from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import LogEvent, StoredGroup, StoredState
 from hbcore.model.events import OperationOutcome, ProbeFinished, ProbeReply
@@ -180,13 +180,13 @@ def test_network_is_verified_by_ping_or_by_a_neighbor_while_the_check_is_suspend
     state, group = node.engine.state, node.group
     check = state.connectivity[PING]
     check.last_success_ns, group.address_probe.neighbour_seen_ns = node.now - 100 * MS, node.now - 50 * MS
-    assert state.network_verified_ns(group, node.now) == node.now - 100 * MS
+    assert two_node.network_verified_ns(state, group, node.now) == node.now - 100 * MS
     check.suspended = True
-    assert state.network_verified_ns(group, node.now) == node.now - 50 * MS
+    assert two_node.network_verified_ns(state, group, node.now) == node.now - 50 * MS
     check.last_success_ns = node.now - 20 * MS
-    assert state.network_verified_ns(group, node.now) == node.now - 20 * MS
+    assert two_node.network_verified_ns(state, group, node.now) == node.now - 20 * MS
     group.environment = replace(group.environment, ping_target="")
-    assert state.network_verified_ns(group, node.now) == node.now, "there is no ping target to check"
+    assert two_node.network_verified_ns(state, group, node.now) == node.now, "there is no ping target to check"
 
 
 def test_neighbor_reply_is_recent_for_four_probe_rounds() -> None:
@@ -194,7 +194,7 @@ def test_neighbor_reply_is_recent_for_four_probe_rounds() -> None:
     results = []
     for sent_ns in (0, node.now - NEIGHBOUR_FRESH_NS - 1, node.now - NEIGHBOUR_FRESH_NS, node.now):
         node.group.address_probe.neighbour_seen_ns = sent_ns
-        results.append(node.engine.state.has_recent_neighbour_reply(node.group, node.now))
+        results.append(two_node_inputs.has_recent_neighbour_reply(node.engine.state, node.group, node.now))
     assert results == [False, False, True, True]
 
 
