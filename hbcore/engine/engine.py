@@ -349,7 +349,7 @@ class Engine:
             event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
         else:
             self._evaluate_groups(awake, to_evaluate, now_ns, effects)
-            effects += fencing.request_due_fences(self.state, now_ns)
+            effects += fencing.request_due_fences(self.state, controller.select_policy(self.state), now_ns)
         self._update_pulse(awake, now_ns, effects)
         self._advance_hooks(awake, now_ns, effects, stalled=stalled)
         self._finish_shutdown(now_ns, effects)

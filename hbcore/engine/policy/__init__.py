@@ -22,7 +22,7 @@ The other modules serve both modes:
 * `interruption` tells an outage from a planned move, for the status.
 * `maintenance` freezes a group, and adopts it again afterwards.
 * `fencing` fences a node that is unreachable or has failed to stop a group. `fence_causes` says why, and `fence_turns`
-  which node goes first. `self_fencing` lets the watchdog reset this node instead.
+  which node of a pair goes first. `self_fencing` lets the watchdog reset this node instead.
 * `arp_trust` discards the probe replies that a network sends in place of a node that is off.
 * `admission` decides whether new group definitions may be committed.
 * `moves` orders the two versions that move a resource between groups.

@@ -41,7 +41,10 @@ class FenceCause(StrEnum):
     REPLICA = "fencing-replica"  # DRBD's fence-peer handler waits, and the node cannot be asked to outdate its disk
 
 
-def find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
+Causes = list[tuple[Group, FenceCause]]
+
+
+def find_causes(state: EngineState, peer: PeerView, now_ns: int) -> Causes:
     """Return each group for which this node must fence the peer, with the cause. Turns are not considered."""
     verdicts = ((group, _find_cause_or_obstacle(state, peer, group, now_ns)) for group in state.groups.values())
     return [(group, verdict) for group, verdict in verdicts if isinstance(verdict, FenceCause)]

@@ -1,44 +1,19 @@
-"""Decide which node fences first, if several have a cause (docs/design/fencing.md#turns).
+"""Let the nodes of a pair take turns to fence, so that they do not power each other off in a partition.
 
-With a majority, the nodes go in the order of their names, so that they do not all call the same device. The nodes of a
-pair take turns, so that they do not power each other off in a partition.
+See docs/design/fencing.md#turns.
 """
 
 from __future__ import annotations
 
-from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import definition_differs
-from hbcore.engine.policy import eligibility
-from hbcore.engine.policy.fence_causes import FenceCause, list_lifted_constraints
+from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.engine.state import EngineState
-from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 
 TURN_LENGTH_DIVISOR = 5  # a turn in a fence race lasts for this fraction of the fence delay
 TURNS_BY_COUNT = 3  # the standby's, the owner's, and the standby's again
-FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
-
-
-def compute_head_start_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
-    """Return this node's fencing delay, which grows with the number of eligible nodes whose names sort first.
-
-    A node that begins fencing sets a `FencingOverride`, and the others then wait for its result.
-    """
-    # A node that waits for this very fencing reports that it is not ready.
-    ignored = {Blocker.PEER_NOT_READY}
-    for group in groups:
-        ignored |= list_lifted_constraints(state, peer, group, now_ns)
-    nodes_ahead = sum(
-        any(
-            name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)
-            for group in groups
-        )
-        for name in state.peers
-        if name < state.node_name and name != peer.name
-    )
-    return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
 
 
 def is_race(peer: PeerView, cause: FenceCause) -> bool:

@@ -1,7 +1,7 @@
 """Begin, permit and cancel the attempts to fence another node, and record their results.
 
-`fence_causes` says why a node must be fenced, and `fence_turns` which node may do so now. An attempt is canceled when
-its cause ends. A successful fence applies only to the incarnation (run of hbcored) that was known when fencing was
+`fence_causes` says why a node must be fenced, and the ownership policy which node may do so now. An attempt is canceled
+when its cause ends. A successful fence applies only to the incarnation (run of hbcored) that was known when fencing was
 requested. See docs/design/fencing.md#attempts.
 
 An agent that cannot reach its device keeps trying, so a command that was due when it was given could take effect in the
@@ -17,12 +17,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import fence_turns
-from hbcore.engine.policy.fence_causes import FenceCause, find_causes
+from hbcore.engine.policy.fence_causes import Causes, FenceCause, find_causes
+from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
@@ -39,7 +38,9 @@ MAX_TURN_GAP = 4  # the most fence delays that a node waits for a turn
 COMMANDS_PER_DEVICE = 2  # the first and one retry, each of which may wait for a turn
 
 
-def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | PermitFence | CancelFence]:
+def request_due_fences(
+    state: EngineState, policy: OwnershipPolicy, now_ns: int
+) -> Iterator[FenceNode | PermitFence | CancelFence]:
     """Yield a request for each node that must be fenced or queried now, and permit or cancel those in progress."""
     _revoke_confirmations(state, now_ns)
     fenceable = state.config.fenceable_nodes
@@ -53,15 +54,14 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
             continue
         _confirm_fenced(state, peer, now_ns)
         attempt = peer.fence_attempt
-        if not state.uses_majority:
-            fence_turns.track_held_groups(state, peer, now_ns)
+        policy.prepare_fencing(state, peer, now_ns)
         if attempt.status_only and peer.heard_ns:  # a query that found it powered on must not delay a later fence
             attempt.retry_ns, attempt.error = 0, ""
         if attempt.started_ns:
-            yield from _continue_attempt(state, peer, now_ns)
+            yield from _continue_attempt(state, policy, peer, now_ns)
         elif attempt.requested:
             yield _begin_attempt(state, peer, None, now_ns)
-        elif name in fenceable and (cause := _find_due_cause(state, peer, now_ns)):
+        elif name in fenceable and (cause := _find_due_cause(state, policy, peer, now_ns)):
             yield _begin_attempt(state, peer, cause, now_ns)
 
 
@@ -150,7 +150,9 @@ def _lacks_sbd(state: EngineState, peer: PeerView) -> bool:
     return state.overrides.get(NoSbdOverride, peer.name) is not None
 
 
-def _continue_attempt(state: EngineState, peer: PeerView, now_ns: int) -> Iterator[PermitFence | CancelFence]:
+def _continue_attempt(
+    state: EngineState, policy: OwnershipPolicy, peer: PeerView, now_ns: int
+) -> Iterator[PermitFence | CancelFence]:
     """Cancel the attempt if its cause has ended, or else permit the command that waits, once that is due."""
     attempt = peer.fence_attempt
     if attempt.requested and attempt.cancellable:  # the operator's request takes over the automatic attempt
@@ -160,27 +162,21 @@ def _continue_attempt(state: EngineState, peer: PeerView, now_ns: int) -> Iterat
         if not causes:
             attempt.cancellable, attempt.cancelled = False, True
             yield CancelFence(peer.name)
-        elif attempt.ready_ns and not _is_command_due(state, peer, causes, now_ns):
+        elif attempt.ready_ns and not _is_command_due(state, policy, peer, causes, now_ns):
             return
     if attempt.ready_ns and not attempt.cancelled:
         attempt.ready_ns = 0
         yield PermitFence(peer.name, _lacks_sbd(state, peer))
 
 
-def _is_command_due(state: EngineState, peer: PeerView, causes: list[tuple[Group, FenceCause]], now_ns: int) -> bool:
+def _is_command_due(state: EngineState, policy: OwnershipPolicy, peer: PeerView, causes: Causes, now_ns: int) -> bool:
     """True if an automatic attempt, whose device has answered, may power the peer off now."""
     attempt = peer.fence_attempt
     # A late answer may mean that the network has just returned. The peer's next heartbeat then ends the cause.
     is_late = attempt.ready_ns - attempt.started_ns > PROMPT_ANSWER_NS
     if is_late and now_ns - attempt.ready_ns < 2 * state.lease.keepalive_ns:
         return False
-    return state.uses_majority or _may_go_first(state, peer, causes, now_ns)
-
-
-def _may_go_first(state: EngineState, peer: PeerView, causes: list[tuple[Group, FenceCause]], now_ns: int) -> bool:
-    """True if it is the turn of this node of a pair, or the peer is not racing to fence it."""
-    _, cause = causes[0]
-    return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, now_ns)
+    return policy.is_turn_to_fence(state, peer, causes, now_ns)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
@@ -255,7 +251,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
             group.address_probe.restart()
 
 
-def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCause | None:
+def _find_due_cause(state: EngineState, policy: OwnershipPolicy, peer: PeerView, now_ns: int) -> FenceCause | None:
     """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
     attempt = peer.fence_attempt
     causes = find_causes(state, peer, now_ns)
@@ -265,12 +261,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         return None
     attempt.due_since_ns = attempt.due_since_ns or now_ns
     _, cause = causes[0]
-    if state.uses_majority:
-        waiting = [group for group, _ in causes]
-        is_due = now_ns >= attempt.due_since_ns + fence_turns.compute_head_start_ns(state, peer, waiting, now_ns)
-    else:
-        is_due = _may_go_first(state, peer, causes, now_ns)
-    return cause if is_due and now_ns >= attempt.retry_ns else None
+    return cause if now_ns >= attempt.retry_ns and policy.is_turn_to_fence(state, peer, causes, now_ns) else None
 
 
 def publish_sbd_state(state: EngineState, now_ns: int, *, lacks_sbd: bool) -> None:

@@ -2,7 +2,7 @@
 
 A policy answers three questions: may this node acquire the group, may it keep it, and on what evidence. It maintains
 the state behind its answers (epochs, votes, claims), but never starts or stops a resource. `hbcore.engine.controller`
-does that, in the same way for every policy.
+does that, in the same way for every policy. A policy also says which node may fence first.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from msgspec import Struct
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import OwnershipLoss
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.fence_causes import Causes
 from hbcore.engine.state import EngineState
 
 
@@ -100,4 +102,13 @@ class OwnershipPolicy(Protocol):
         """Return why this node does not own the group, or cannot verify that it does; otherwise "".
 
         The result is a `Blocker` or an `Obstacle`. It must come from the functions with which `decide` gates that step.
+        """
+
+    def prepare_fencing(self, state: EngineState, peer: PeerView, now_ns: int) -> None:
+        """Record what `is_turn_to_fence` will need. Called in every step for each peer that can be fenced."""
+
+    def is_turn_to_fence(self, state: EngineState, peer: PeerView, causes: Causes, now_ns: int) -> bool:
+        """True if this node may act on its `causes` now, although other nodes may have causes too.
+
+        It is asked before an attempt begins, and again before each command to power the peer off.
         """

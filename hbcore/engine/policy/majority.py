@@ -20,6 +20,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.membership.reports import REACHABLE_STATES
 from hbcore.engine.policy import delayed_takeover, eligibility, exclusion, home, moves
+from hbcore.engine.policy.fence_causes import Causes, list_lifted_constraints
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
@@ -36,6 +37,7 @@ CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbea
 DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that hands a group over waits for this long for another one to start it
+FENCER_HEAD_START_NS = 2 * SECOND  # time for an earlier node to announce that it is fencing
 # These end at about the same time on all nodes, so the target's head start begins when they end.
 SHARED_BLOCKERS = (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER, Blocker.UNPROBED)
 # While a new group waits for these, the nodes are still loading it, registering on its disks or probing it.
@@ -623,3 +625,38 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
     if elected_ns and now_ns - elected_ns < lease_ns:
         return True
     return _count_fresh_votes(state, group, state.node_name, now_ns) >= state.majority
+
+
+# -- Fencing -----------------------------------------------------------------------------------------------------------
+
+
+def prepare_fencing(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    """Do nothing: the order of the nodes depends on no history."""
+
+
+def is_turn_to_fence(state: EngineState, peer: PeerView, causes: Causes, now_ns: int) -> bool:
+    """The nodes begin in the order of their names, so that they do not all call the same device."""
+    attempt = peer.fence_attempt
+    if attempt.started_ns:
+        return True
+    return now_ns >= attempt.due_since_ns + _compute_head_start_ns(state, peer, [group for group, _ in causes], now_ns)
+
+
+def _compute_head_start_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
+    """Return this node's fencing delay, which grows with the number of eligible nodes whose names sort first.
+
+    A node that begins fencing sets a `FencingOverride`, and the others then wait for its result.
+    """
+    # A node that waits for this very fencing reports that it is not ready.
+    ignored = {Blocker.PEER_NOT_READY}
+    for group in groups:
+        ignored |= list_lifted_constraints(state, peer, group, now_ns)
+    nodes_ahead = sum(
+        any(
+            name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)
+            for group in groups
+        )
+        for name in state.peers
+        if name < state.node_name and name != peer.name
+    )
+    return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)

@@ -16,7 +16,9 @@ from hbcore.engine.groups.lifecycle import (
 )
 from hbcore.engine.membership import grace, off
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.policy import eligibility, exclusion, ownership_transfer, two_node_inputs
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import eligibility, exclusion, fence_turns, ownership_transfer, two_node_inputs
+from hbcore.engine.policy.fence_causes import Causes
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import (
@@ -485,3 +487,15 @@ def network_verified_ns(state: EngineState, group: Group, now_ns: int) -> int:
     if check is None:
         return now_ns  # there is no ping target to verify it with (protection gap H3)
     return max(check.last_success_ns, group.address_probe.neighbour_seen_ns if check.suspended else 0)
+
+
+# -- Fencing -----------------------------------------------------------------------------------------------------------
+
+
+def prepare_fencing(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    fence_turns.track_held_groups(state, peer, now_ns)
+
+
+def is_turn_to_fence(state: EngineState, peer: PeerView, causes: Causes, now_ns: int) -> bool:
+    _, cause = causes[0]
+    return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, now_ns)

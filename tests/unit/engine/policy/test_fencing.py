@@ -10,6 +10,7 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import select_policy
 from hbcore.engine.membership import off
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
@@ -180,9 +181,11 @@ def test_failed_fence_is_retried_after_a_delay() -> None:
     assert engine is not None
     fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), now)
     assert engine.state.peers["node1"].fence_attempt.error == "no route"
-    assert list(fencing.request_due_fences(engine.state, now)) == []
+    assert list(fencing.request_due_fences(engine.state, select_policy(engine.state), now)) == []
     engine.state.peers["node1"].fence_attempt.retry_ns = now
-    assert [request.node for request in fencing.request_due_fences(engine.state, now)] == ["node1"]
+    assert [request.node for request in fencing.request_due_fences(engine.state, select_policy(engine.state), now)] == [
+        "node1"
+    ]
 
 
 def test_earlier_power_query_does_not_delay_a_fence() -> None:
