@@ -423,6 +423,7 @@ def test_no_node_announces_the_fencing_of_a_former_home_that_is_lost_during_a_mo
     sim.run(10)
     assert sim.owners(DATABASE) == []
     for machine in (sim.node(1), sim.node(3)):
+        assert machine.engine is not None
         state = machine.engine.state
         assert find_obstacle(state, state.groups[DATABASE], machine.now) == Obstacle.NEEDS_PROOF
     assert sim.node(1).run_command("fence", "node2", device=True) == ""

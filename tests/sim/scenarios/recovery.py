@@ -191,8 +191,10 @@ def fence_answering_node(machine: SimMachine) -> None:
 def fence_former_home(machine: SimMachine) -> None:
     """Fence a node that was lost while it handed over a group with manual failover, as the new home advises."""
     for peer in machine.peers:
-        state = peer.engine.state if peer.engine is not None else None
-        for group in list(state.groups.values()) if state is not None else ():
+        if peer.engine is None:
+            continue
+        state = peer.engine.state
+        for group in list(state.groups.values()):
             is_new_home = group.definition.has_manual_failover and home.permits(state, group, peer.name, peer.now)
             if is_new_home and find_obstacle(state, group, peer.now) == Obstacle.NEEDS_PROOF:
                 peer.run_command(CommandVerb.FENCE, machine.name, device=True)
