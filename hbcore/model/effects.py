@@ -126,7 +126,7 @@ class StoredConfirmation(Struct, frozen=True):
     at_ns: int
     by_device: bool
     may_start_alone: bool = False  # see LocalMembership
-    is_lockout: bool = False  # see `off.Confirmation`
+    is_lockout: bool = False  # see `peer.Confirmation`
 
 
 class StoredState(Struct, frozen=True):
