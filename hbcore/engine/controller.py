@@ -373,7 +373,7 @@ def _may_await_release(state: EngineState, group: Group, peer: PeerView, now_ns:
 def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
     """True until the group's maintenance has ended on every live node, and that is on this node's disk."""
     is_saving = group.maintenance_seq > state.durable_seq and not state.disk_unusable
-    return is_saving or maintenance.is_held_for_maintenance(state, group, now_ns)
+    return is_saving or eligibility.is_held_for_maintenance(state, group, now_ns)
 
 
 def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, AfterStop, GroupPhase
-from hbcore.engine.policy import dependents, exclusion, maintenance, replication
+from hbcore.engine.policy import dependents, eligibility, exclusion, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -148,7 +148,7 @@ def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: i
 
 def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if maintenance keeps the group's resources as they are."""
-    return group.frozen or maintenance.is_held_for_maintenance(state, group, now_ns)
+    return group.frozen or eligibility.is_held_for_maintenance(state, group, now_ns)
 
 
 def is_paused(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -29,7 +29,6 @@ from hbcore.engine.policy import (
     exclusion,
     health,
     home,
-    maintenance,
     replication,
 )
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
@@ -174,6 +173,12 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     return not was_running_here and state.peer.state(now_ns) is PeerState.LOST
 
 
+def is_held_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is in maintenance according to this node or a live peer, so that it must not start."""
+    reports = state.reports.live(group, now_ns).values()
+    return state.maintenance_of(group.name) is not None or any(report.frozen for report in reports)
+
+
 def is_catching_up(state: EngineState, now_ns: int) -> bool:
     """True while a peer that has come into contact may have overrides, such as a stop, that this node lacks."""
     return any(
@@ -245,7 +250,7 @@ def _maintenance_blockers(state: EngineState, node: str, group: Group, now_ns: i
         yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
     elif group.lifecycle.has_instance and not group.frozen:
         return  # resources that run here may still be claimed, which starts nothing
-    elif maintenance.is_held_for_maintenance(state, group, now_ns):
+    elif is_held_for_maintenance(state, group, now_ns):
         yield Blocker.MAINTENANCE
     if state.is_in_maintenance(node):
         yield Blocker.NODE_MAINTENANCE

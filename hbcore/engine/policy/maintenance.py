@@ -63,16 +63,6 @@ def reports_frozen(state: EngineState, group: Group) -> bool:
     return override is None or override.version == group.maintenance_version
 
 
-def is_held_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group is in maintenance according to this node or a live peer, so that it must not start."""
-    return state.maintenance_of(group.name) is not None or any(
-        (report := peer.group_report(group.wire_id)) is not None
-        and report.frozen
-        and peer.state(now_ns) in REACHABLE_STATES
-        for peer in state.peers.values()
-    )
-
-
 def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the peers that must still store the group's current maintenance override.
 

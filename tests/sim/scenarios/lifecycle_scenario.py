@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
-from hbcore.engine.policy import maintenance, moves
+from hbcore.engine.policy import eligibility, moves
 from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions
@@ -131,7 +131,7 @@ class ResourceExclusionChecker(MajorityChecker):
                 and not (
                     effect.operation == "stop"
                     and machine.name in self.rolled_back
-                    and not maintenance.is_held_for_maintenance(state, state.groups[effect.group], machine.now)
+                    and not eligibility.is_held_for_maintenance(state, state.groups[effect.group], machine.now)
                 )
             ):
                 self._record_violation("M1", effect.group, f"{machine.name}: {effect.operation} in maintenance")
