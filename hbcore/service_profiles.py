@@ -56,6 +56,8 @@ class ServiceProfile(NamedTuple):
         recovery: For a database that can recover while its unit is active.
         kill_after_s: The default of `kill_after`, or 0 for none.
         log_files: Where it may log what is not in the journal. A directory stands for its newest `*.log` files.
+        own_output: If its unit copies lines of a log file to the journal, a regular expression for the beginning of
+            its other lines. Only those are quoted in an event, because viewers and alerts must not get the file.
         config_files: The files that `hbctl doctor` compares between the nodes. A directory stands for all below it.
     """
 
@@ -68,6 +70,7 @@ class ServiceProfile(NamedTuple):
     recovery: RecoveryQuery | None = None
     kill_after_s: int = 0
     log_files: tuple[str, ...] = ()
+    own_output: str = ""
     config_files: tuple[str, ...] = ()
 
 
@@ -89,6 +92,7 @@ def _define_postgresql(
     log_file: str,
     data_query: DataQuery | None = None,
     *,
+    own_output: str = "",
     config_files: tuple[str, ...],
 ) -> ServiceProfile:
     # The check's own timeout replaces that of pg_isready. As root, each run would log a failed login.
@@ -103,6 +107,7 @@ def _define_postgresql(
         recovery=RecoveryQuery(command, "postgres", "rejecting connections"),
         kill_after_s=30,  # its units wait for an hour, and a shutdown that is requested early in a recovery never ends
         log_files=(log_file,),
+        own_output=own_output,
         config_files=config_files,
     )
 
@@ -131,6 +136,8 @@ PROFILES = (
         "/var/lib/postgresql",
         "/var/log/postgresql/postgresql-{version}-{cluster}.log",
         DataQuery("pg_conftool --short {version} {cluster} show data_directory", "^(/.*)$"),
+        # After a failed start, pg_ctlcluster prints all that the server has logged, which may include statements.
+        own_output=r"Error: (?!\S+/pg_ctl )|pg_ctl: could not start server$|The PostgreSQL server failed to start",
         config_files=("/etc/postgresql/{version}/{cluster}",),
     ),
     _define_postgresql(  # the RPMs of postgresql.org

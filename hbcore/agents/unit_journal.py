@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Iterator
 
 import msgspec
 
 from hbcore.agents.output import MAX_SUMMARY_CHARS, sanitize, summarize_output
+from hbcore.service_profiles import find_profile
 
 QueryRunner = Callable[..., Awaitable[bytes | None]]
 
@@ -37,18 +39,20 @@ async def read_summary(run_query: QueryRunner, unit: str, since: float) -> str:
     """
     output_options = "--quiet", "--no-pager", "--all", "--output=json", "--output-fields=MESSAGE,_PID,PRIORITY"
     selection = f"--lines={MAX_LINES}", f"--since=@{since:.6f}", f"--unit={unit}"
-    return summarize_journal(await run_query("journalctl", *output_options, *selection) or b"")
+    return summarize_journal(await run_query("journalctl", *output_options, *selection) or b"", unit)
 
 
-def summarize_journal(output: bytes) -> str:
-    """Condense the output of `journalctl --output=json` to one line.
+def summarize_journal(output: bytes, unit: str) -> str:
+    """Condense the output of `journalctl --output=json` for a unit to one line.
 
     A summary keeps the last lines, and those are systemd's, which say only that the unit has failed. The service's own
     lines therefore come first. If there is room, systemd's first complaint follows, since it is the only trace of a
     timeout or a signal.
     """
     lines = list(_parse_lines(output))
-    summary = summarize_output("\n".join(line.text for line in lines if not line.is_from_systemd))
+    own_output = profile.own_output if (profile := find_profile(unit)) else ""
+    quoted = (line.text for line in lines if not line.is_from_systemd and re.match(own_output, line.text))
+    summary = summarize_output("\n".join(quoted))
     complaints = [line.text for line in lines if line.is_from_systemd and line.priority in _FAILURE_PRIORITIES]
     if not summary:
         return summarize_output("\n".join(complaints))
