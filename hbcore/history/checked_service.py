@@ -1,7 +1,7 @@
-"""Find the systemd unit that a group's health check watches, so that its log can be shown.
+"""Find the systemd unit that a group's health check watches, so that its log can be shown and its files compared.
 
 A group may consist of only an address and a check, while a service such as HAProxy runs on every node. The
-configuration then names no unit. The result only selects a log to display, and never affects a decision.
+configuration then names no unit. The result only selects what to display, and never affects a decision.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ import socket
 import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from hbcore.check_url import complete_url
 from hbcore.host.process.run import capture_output
 from hbcore.model.config import CheckDef, CheckKind, GroupDef
-from hbcore.service_profiles import CLIENT_PORTS, LISTENING_UNITS
+from hbcore.service_profiles import CLIENT_PORTS, LISTENING_UNITS, find_profile
 
 _PROCESS_TOOLS = frozenset(("systemctl", "service", "pgrep", "pidof", "pkill", "killall"))  # they name the service
 _MAX_WORDS = 20
@@ -30,10 +31,17 @@ _UNIT_OF_PROCESS = re.compile(r"/([^/\n]+\.service)\b")  # in /proc/PID/cgroup
 _LISTENING_STATES = {"tcp": "0A", "tcp6": "0A", "udp": "07", "udp6": "07"}  # linux/tcp_states.h
 
 
-async def find_checked_unit(check: CheckDef, group: GroupDef, groups: Sequence[GroupDef]) -> str:
-    """Return the unit of this host that a check most likely watches, or "".
+class CheckedUnit(NamedTuple):
+    """A unit, or "" for none. With `is_guess`, nothing ties it to the check."""
 
-    A command may name the service. Otherwise, it is the one that listens on the checked port. If none does, it is
+    name: str = ""
+    is_guess: bool = False
+
+
+async def find_checked_unit(check: CheckDef, group: GroupDef, groups: Sequence[GroupDef]) -> CheckedUnit:
+    """Return the unit of this host that a check most likely watches.
+
+    The check may name the service. Otherwise, it is the one that listens on the checked port. If none does, it is
     probably the known service that has gone down last.
 
     Args:
@@ -42,27 +50,32 @@ async def find_checked_unit(check: CheckDef, group: GroupDef, groups: Sequence[G
         groups: All groups. On a standby, their units are down without any fault.
     """
     if check.kind is CheckKind.SYSTEMD:
-        return check.target
-    if check.kind is CheckKind.RUN and (unit := await _choose_unit(_list_named_services(check.target))):
-        return unit
+        return CheckedUnit(check.target)
+    if unit := await _choose_unit(list_named_services(check)):
+        return CheckedUnit(unit)
     host, port = _find_endpoint(check)
     if not port or not _is_local(host):
-        return ""
+        return CheckedUnit()
     if (listener := await asyncio.to_thread(_find_listener, host, port)) is not None:
-        return listener
+        return CheckedUnit(listener)
     if any(resource.is_service for resource in group.resources):
-        return ""  # the check is probably about the group's own service, which does not run here
+        return CheckedUnit()  # the check is probably about the group's own service, which does not run here
     managed = {resource.kind.removesuffix(".service") for item in groups for resource in item.resources}
     # A service that runs may have lost the port, for example through an edit of its configuration.
-    return await _choose_unit(name for name in LISTENING_UNITS if name not in managed)
+    unit = await _choose_unit(name for name in LISTENING_UNITS if name not in managed)
+    return CheckedUnit(unit, is_guess=bool(unit))
 
 
-def _list_named_services(command: str) -> list[str]:
-    words = _WORD.findall(_URL.sub("", command))
+def list_named_services(check: CheckDef) -> list[str]:
+    """Return the names in a check that may be those of units, whether or not this host has them."""
+    if check.kind is CheckKind.SYSTEMD:
+        return [check.target]
+    words = _WORD.findall(_URL.sub("", check.target)) if check.kind is CheckKind.RUN else []
     if _PROCESS_TOOLS.intersection(words):
         return [word for word in words if word not in _PROCESS_TOOLS][:_MAX_WORDS]
     parts = re.split(r"[^a-z0-9]+", " ".join(words))  # as in check_haproxy.sh
-    return [name for name in LISTENING_UNITS if name in parts]
+    known = [word for word in (check.name, *words) if find_profile(word) is not None][:_MAX_WORDS]
+    return list(dict.fromkeys([*known, *(name for name in LISTENING_UNITS if name in parts)]))
 
 
 def _find_endpoint(check: CheckDef) -> tuple[str, int]:

@@ -19,7 +19,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema.agents import MAX_LOG_ENTRIES, JournalEntry, JournalExcerpt, JournalParams, LogFileExcerpt
 from hbcore.api.schema.base import Message
-from hbcore.history.checked_service import find_checked_unit
+from hbcore.history.checked_service import CheckedUnit, find_checked_unit
 from hbcore.history.log_file_helper import MAX_PART_BYTES, OMITTED, FilePart
 from hbcore.host.process.run import run_process
 from hbcore.messages.coded_text import coded
@@ -51,9 +51,9 @@ class JournalReader:
 
     def __init__(self) -> None:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_READS)
-        self._checked_units: dict[CheckDef, tuple[float, str]] = {}  # with the monotonic time of their expiry
+        self._checked_units: dict[CheckDef, tuple[float, CheckedUnit]] = {}  # with their monotonic expiry
 
-    async def find_checked_unit(self, check: CheckDef, group: GroupDef, groups: Sequence[GroupDef]) -> str:
+    async def find_checked_unit(self, check: CheckDef, group: GroupDef, groups: Sequence[GroupDef]) -> CheckedUnit:
         """Like `checked_service.find_checked_unit`, but keep the result for the calls that follow a log."""
         now = time.monotonic()
         self._checked_units = {key: value for key, value in self._checked_units.items() if value[0] > now}

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-import re
 import time
 from collections.abc import Container, Iterable, Mapping
 from pathlib import Path
 
 from hbcore.api.requests.service_files import KnownService, KnownServices
 from hbcore.config.mounts import ZFS_AGENT, find_mount_point, get_pool
+from hbcore.history.checked_service import list_named_services
 from hbcore.host.procfs import ROOT, list_mounts, list_processes
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Resource
 from hbcore.pacemaker.cib import constraints, groups, primitives
@@ -35,7 +35,8 @@ def find_in_config(config: ClusterConfig, root: Path = ROOT) -> KnownServices:
         nodes = [node for node in config.resource_nodes if not group.excludes(node)]
         names: dict[str, bool] = {}  # whether each node has its own instance
         for check in group.checks:
-            names |= dict.fromkeys(_list_named_services(check) or (unmanaged if _may_probe_proxy(check) else []), True)
+            named = _keep_known(list_named_services(check))
+            names |= dict.fromkeys(named or (unmanaged if _may_probe_proxy(check) else []), True)
         for resource in (*group.resources, *group.disabled):
             parameters = resource.parameters if resource.agent == "ocf" else {}
             names |= dict.fromkeys(_list_services(resource.base_kind, parameters), resource.policy.per_node)
@@ -97,11 +98,6 @@ def _list_services(kind: str, parameters: Mapping[str, str]) -> list[str]:
 
 def _may_probe_proxy(check: CheckDef) -> bool:
     return check.kind in (CheckKind.HTTP, CheckKind.TCP, CheckKind.RUN) and not check.leader
-
-
-def _list_named_services(check: CheckDef) -> list[str]:
-    words = re.findall(r"[\w@.-]+", check.target) if check.kind in (CheckKind.RUN, CheckKind.SYSTEMD) else []
-    return _keep_known([check.name, *words])
 
 
 def _keep_known(units: Iterable[str]) -> list[str]:

@@ -212,6 +212,9 @@ def iter_log_notes(excerpt: JournalExcerpt) -> Iterator[tuple[str, bool]]:
     errors = [log.error for log in (excerpt, *(excerpt.files or ())) if log.error is not None]
     yield from ((error.text, True) for error in errors)
     name = excerpt.resource or excerpt.unit
+    if excerpt.is_guess:
+        unit = excerpt.unit.removesuffix(".service")
+        yield format_message("logs-guessed-service", check=excerpt.check, node=excerpt.node, unit=unit), False
     if excerpt.error is not None:
         return
     if excerpt.check and not excerpt.unit:

@@ -127,6 +127,7 @@ class JournalExcerpt(ApiStruct, frozen=True, kw_only=True):
         check: In the output of hbctl, the name of the check; otherwise "".
         has_more: The limit was reached. There may be later entries if a cursor was given, and otherwise earlier ones.
         files: The log files that exist. Null if none were requested, or if the node's release does not read them.
+        is_guess: Nothing listens where the check connects, and `unit` is only the known service that has changed last.
     """
 
     node: str
@@ -138,6 +139,7 @@ class JournalExcerpt(ApiStruct, frozen=True, kw_only=True):
     check: str = ""
     has_more: bool = False
     files: list[LogFileExcerpt] | None = None
+    is_guess: bool = False
 
 
 class AgentsParams(ApiStruct, frozen=True, kw_only=True):

@@ -201,8 +201,9 @@ class DaemonBackend:
             check = next((item for group in groups for item in group.checks if item.name == params.check), None)
             if check is None:
                 raise ControlError("logs-no-check", check=params.check, group=params.group)
-            unit = await self._journal.find_checked_unit(check, groups[0], state.config.groups)
-            return await self._journal.read(state.node_name, unit, list_log_files(unit), params)
+            unit, is_guess = await self._journal.find_checked_unit(check, groups[0], state.config.groups)
+            excerpt = await self._journal.read(state.node_name, unit, list_log_files(unit), params)
+            return replace(excerpt, is_guess=is_guess)
         resource = next((item for group in groups for item in group.resources if item.name == params.resource), None)
         if resource is None:
             raise ControlError("journal-no-resource", resource=params.resource, group=params.group)

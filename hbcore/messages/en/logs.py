@@ -14,6 +14,7 @@ MESSAGES: dict[str, str] = {
     "logs-no-check": "{group} has no check {check}.",
     "logs-no-service": "No service on {node} was found for the check {check}. To name it, add a `systemd` check to the "
     "group.",
+    "logs-guessed-service": "{unit} is a guess: nothing on {node} listens on the port of the check {check}.",
     "logs-file-unreadable": "Cannot read {path} on {node}: {reason}.",
     "logs-file-timeout": "the read has not finished in time",
     "logs-file-failed": "the reading process has failed",
