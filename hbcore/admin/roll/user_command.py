@@ -11,7 +11,8 @@ from collections import deque
 from collections.abc import Iterator
 from typing import IO
 
-from hbcore.admin.roll import storage
+from hbcore import python_argv
+from hbcore.admin.roll import host, storage
 from hbcore.api.errors import make_message
 from hbcore.api.sanitize import MAX_TEXT_BYTES, sanitize_text
 from hbcore.redact import redact_secrets
@@ -28,8 +29,9 @@ def run(command: bytes) -> int:
     """Run a command with /bin/sh, without input or a time limit. Return its exit status, or minus its signal."""
     user = pwd.getpwuid(os.geteuid())
     environment = {"PATH": PATH, **os.environ, "HOME": user.pw_dir, "USER": user.pw_name}
+    wrapper = python_argv("hbcore.lab.machines.read_only_host") if host.is_lab_node() else []
     with subprocess.Popen(
-        [b"/bin/sh", b"-c", command],
+        [*wrapper, b"/bin/sh", b"-c", command],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

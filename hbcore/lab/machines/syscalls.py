@@ -20,6 +20,8 @@ NEWPID: Final = 0x2000_0000
 NEWNET: Final = 0x4000_0000
 
 # linux/mount.h
+MS_RDONLY: Final = 0x1
+MS_REMOUNT: Final = 0x20
 MS_BIND: Final = 0x1000
 MS_MOVE: Final = 0x2000
 MS_REC: Final = 0x4000
