@@ -292,7 +292,7 @@ class Dashboard(Screen[None]):
         labels = {}
         if step.view:
             views = {"logs": _("Logs"), "events": _("Events"), "links": _("Network"), "fencing": _("Fencing")}
-            labels["incident.inspect"] = views[step.view]
+            labels["incident.inspect"] = (views | {"roll": _("Roll")})[step.view]
         if step.action is not None and self.model.read_only_reason() is None:
             labels["incident.fix"] = format_title(step.action, self.model)
         return [(key, label) for action_id, label in labels.items() if (key := self._find_action(action_id)[1])]

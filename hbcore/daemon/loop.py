@@ -24,6 +24,7 @@ from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
 from hbcore.agents.script import build_environment
 from hbcore.alerts.dispatcher import AlertDispatcher
+from hbcore.api.roll_status import read_roll_status
 from hbcore.api.schema.agents import HOOKS_RESOURCE
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus
@@ -912,6 +913,7 @@ class DaemonLoop:
         self._inputs.unmonitored_groups = self._unit_gates.unmonitored_groups
         self._inputs.alert_failures = self._alerts.failures
         self._inputs.is_migrating = bool(self._migration.step)
+        self._inputs.roll = read_roll_status()
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""
         self._engine.state.extend_steady_state(clock.now_ns())

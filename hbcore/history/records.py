@@ -26,7 +26,7 @@ from hbcore.model import stored_format
 T = TypeVar("T")
 EventSelector = Callable[[float, str], bool]  # is given the time and the node of an event
 
-FORMAT = 5
+FORMAT = 6
 _FORMAT_PREFIX = re.compile(rb'\{"format":(\d{1,9}),')
 _PREFIX_BYTES = 32
 _ADDRESS_AGENTS = (":IPaddr2", ":IPaddr", ":IPv6addr")
@@ -51,6 +51,7 @@ MIGRATIONS: stored_format.Migrations = {
     2: stored_format.keep,
     3: stored_format.keep,
     4: stored_format.keep,
+    5: stored_format.keep,
 }
 
 

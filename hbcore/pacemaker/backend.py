@@ -28,6 +28,7 @@ from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.plan_digest import refuse_unless_confirmed
+from hbcore.api.roll_status import read_roll_status
 from hbcore.api.schema.actions import (
     UNDO_VERB,
     Action,
@@ -519,7 +520,7 @@ class PacemakerBackend:
         # Pacemaker does not record when most problems began, so an alarm keeps the time at which it was first seen.
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
         self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}
-        self._status = replace(status, alarms=[*alarms, *self._service_alarms])
+        self._status = replace(status, alarms=[*alarms, *self._service_alarms], roll=read_roll_status())
         self._status = add_refusals(self._status, partial(planner.find_refusal, now=self._observation))
         events = extract_events(state, self._operations, status.groups)
         recorded = {(event.at, event.id, event.node): event for event in events}

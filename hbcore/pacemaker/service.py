@@ -20,8 +20,9 @@ from msgspec.structs import replace
 from hbcore import __version__
 from hbcore.alerts.dispatcher import AlertDispatcher
 from hbcore.alerts.outage_ledger import ALERT_SENT, OUTAGE_SENT, RESOLUTION_SENT
-from hbcore.api.analysis.alarms import make_alarm
+from hbcore.api.analysis.alarms import ROLL_STOPPED, make_alarm
 from hbcore.api.errors import ControlError
+from hbcore.api.roll_status import read_roll_status
 from hbcore.api.schema.base import Role
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.protocol import API_VERSION
@@ -127,7 +128,7 @@ class PacemakerService:
             await asyncio.sleep(TICK_S)
             self._event_log.flush_suppressed()
             if self._backend is not None:
-                self._backend.set_service_alarms(self._list_delivery_alarms())
+                self._backend.set_service_alarms([*self._list_delivery_alarms(), *self._list_roll_alarms()])
             flags = self._get_flags(self._backend.get_status().node) if self._backend else frozenset()
             if "online" in flags:
                 self._is_leaving = not flags.isdisjoint(("shutdown", "standby", "maintenance"))
@@ -224,6 +225,12 @@ class PacemakerService:
             text = coded("alarm-alert-delivery", node=node, target=failure.target, reason=failure.reason)
             alarms.append(make_alarm("alarm-alert-delivery", text, time.time(), failure.location, node=node))
         return alarms
+
+    def _list_roll_alarms(self) -> list[Alarm]:
+        if (roll := read_roll_status()) is None or roll.failure is None:
+            return []
+        text = coded(ROLL_STOPPED, reason=roll.failure.coded)
+        return [make_alarm(ROLL_STOPPED, text, time.time(), node=self._event_log.node)]
 
     def _get_alert_status(self) -> ClusterStatus | None:
         """Return the status from which incidents are derived, or None while this node's view is incomplete."""

@@ -12,7 +12,8 @@ from hbcore.api.client.public import (
     describe_work,
     format_expected_downtime,
 )
-from hbcore.api.requests.roll import RollLogEntry, RollPlan, RollRecord, RollStep, RollTurn
+from hbcore.api.requests.roll import RollLogEntry, RollPlan, RollRecord, RollTurn
+from hbcore.api.schema.status import RollStep
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time

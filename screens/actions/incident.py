@@ -9,6 +9,7 @@ from hbcore.api.client.public import Incident, NextAction
 from hbcore.messages import format_message
 from hbtui.views import headline
 from screens.actions.group import open_logs
+from screens.actions.roll import open_roll
 from screens.base import BaseApp, UiAction
 
 _TAB_IDS = {"events": "events", "links": "network", "fencing": "fencing"}
@@ -52,6 +53,8 @@ def inspect(app: BaseApp) -> None:
     step = _get_next_action(app)
     if step.view == "logs":
         open_logs(app, step.group, step.resource, step.node)
+    elif step.view == "roll":
+        open_roll(app)
     else:
         app.show_tab(_TAB_IDS[step.view])
 

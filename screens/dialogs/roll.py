@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 from hbcore.api.client.public import ControlError, RollChange, RollSession, parse_duration_ns
-from hbcore.api.requests.roll import DEFAULT_TIMEOUT_S, MAX_TIMEOUT_S, AbandonRoll, RollOptions
+from hbcore.api.requests.roll import DEFAULT_TIMEOUT_S, MAX_TIMEOUT_S, AbandonRoll, RollOptions, parse_placements
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_duration_option
@@ -20,7 +20,8 @@ from screens.dialogs.confirm import ConfirmDialog
 from screens.dialogs.form import FieldError, FormDialog
 
 FIELDS = (
-    FormField("command", "Command", example="apt-get update && apt-get -y upgrade",
+    FormField("command", "Command",
+              example="apt-get update && apt-get -y -o DPkg::Options::=--force-confold upgrade",
               help="Runs with /bin/sh on each node, as root and without input. Leave it empty only to reboot."),
     FormField("reboot", "Reboot", "after the command", kind="toggle", default=ON),
     FormField("stop-manual", "Manual groups", "stop them while their node has its turn", kind="toggle",
@@ -79,12 +80,10 @@ def parse_options(values: Mapping[str, str]) -> RollOptions:
     run = values["command"].strip().encode()
     if not run and not values["reboot"]:
         raise FieldError("command", format_message("roll-nothing-to-do"))
-    place = {}
-    for word in values["place"].split():
-        group, _, node = word.rpartition("=")
-        if not (group and node):
-            raise FieldError("place", format_message("roll-usage-place", text=word))
-        place[group] = node
+    try:
+        place = parse_placements(values["place"].split())
+    except ControlError as error:
+        raise FieldError("place", str(error)) from None
     timeout_s = (parse_duration_ns(values["timeout"]) or 0) // 10**9
     if not 0 < timeout_s <= MAX_TIMEOUT_S:
         limit = format_duration_option(MAX_TIMEOUT_S)
@@ -103,9 +102,9 @@ class RollForm(FormDialog):
     """Asks what to do on each node. It offers the command of the last roll again, unless that has several lines."""
 
     def __init__(self, operation: RollOperation) -> None:
-        progress = operation.session.progress
+        last = operation.session.last_options
         values = {}
-        if progress is not None and (last := progress.record.plan.options).shown_command.encode() == last.run:
+        if last is not None and last.shown_command.encode() == last.run:
             values = {"command": last.shown_command, "reboot": ON if last.reboot else ""}
         super().__init__(format_message("roll-tui-start"), FIELDS, lambda values: operation.command, values=values)
         self._operation = operation

@@ -46,10 +46,7 @@ def preview_roll(request: PreviewRoll, context: AdminContext) -> RollPlan:
     async def plan(client: ApiClient) -> RollPlan:
         return await planning.plan_roll(client, request.options)
 
-    result = local_daemon.query(plan, timeout_s=PREVIEW_TIMEOUT_S)
-    if host.is_lab_node() and request.options.run:
-        return replace(result, warnings=[*result.warnings, make_message("roll-lab-warning")])
-    return result
+    return local_daemon.query(plan, timeout_s=PREVIEW_TIMEOUT_S)
 
 
 @answer_query.register

@@ -17,7 +17,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import join_sentences
-from hbcore.model.undo import Setting, SettingKind, StateChange
+from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange
 
 REASON = "hbctl cluster roll"
 SETTLE_TIMEOUT_S = 7500.0  # a database may take an hour to stop, and another to recover
@@ -78,13 +78,29 @@ class LocalCluster:
         else:
             raise ControlError("undo-invalid")
 
+    async def replace_pin(self, group: str, present: Setting, wanted: Setting) -> None:
+        """Replace a group's pin, unless an operator has changed it. Unlike a move, an undo can pin it where it runs."""
+        undo_id = encode_record(UndoRecord((StateChange(SettingKind.PIN, group, wanted, present),)))
+        try:
+            await self.execute(Action(verb=UNDO_VERB, undo_id=undo_id))
+        except ControlError as error:
+            if error.code not in ("undo-already", "undo-changed"):
+                raise
+
+
+def build_pin(group: str, node: str, status: ClusterStatus) -> Setting:
+    """Return the pin with which a roll keeps a group, or the primary of a clone, on a node."""
+    is_clone = any(item.name == group and item.instances for item in status.groups)
+    return Setting(node, reason=REASON, score=MAX_SCORE if status.is_pacemaker else 0, promoted=is_clone)
+
 
 def list_origins(standby: ActionPlan, status: ClusterStatus) -> dict[str, GroupOrigin]:
     """Return where the groups run that a standby would move."""
     changes = decode_record(standby.undo_id).changes if standby.undo_id else ()
     held = {change.subject for change in changes if change.kind is SettingKind.LOCATION and change.before.held}
+    pins = {change.subject: change.before for change in changes if change.kind is SettingKind.PIN}
     return {
-        move.subject: GroupOrigin(node=move.node, is_held=move.subject in held)
+        move.subject: GroupOrigin(node=move.node, is_held=move.subject in held, pin=pins.get(move.subject, Setting()))
         for move in planning.list_moves(standby, status)
         if move.node and move.node != move.to
     }

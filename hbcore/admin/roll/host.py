@@ -11,18 +11,18 @@ import os
 import subprocess
 import time
 from importlib import resources
-from pathlib import Path
 
 from hbcore import python_argv
 from hbcore.admin.service import UNIT_NAME as HBCORED_UNIT
 from hbcore.admin.service import run_command
 from hbcore.api.errors import ControlError
 from hbcore.api.file_lock import is_locked
+from hbcore.api.roll_status import get_worker_lock_path
 from hbcore.host.services import LINK_DIR, has_systemd
 from hbcore.host.storage import atomic_file
 from hbcore.lab.fence_agent import call_pdu
 from hbcore.messages.coded_text import coded
-from hbcore.paths import LAB_MARKER, get_runtime_dir
+from hbcore.paths import LAB_MARKER
 
 UNIT_NAME = "hbtui-roll.service"
 PACEMAKER_UNIT = "pacemaker.service"
@@ -30,10 +30,6 @@ START_TIMEOUT_S = 45.0  # for an interpreter to start on a busy host; below the 
 POLL_INTERVAL_S = 0.05
 _UNIT_PATH = LINK_DIR / UNIT_NAME
 _BOOT_LINK = LINK_DIR / "multi-user.target.wants" / UNIT_NAME
-
-
-def _get_lock_path() -> Path:
-    return Path(f"{get_runtime_dir()}-roll.lock")  # systemd may delete the runtime directory with its service
 
 
 def is_lab_node() -> bool:
@@ -57,12 +53,12 @@ def require_reboot(node: str) -> None:
 
 
 def is_worker_running() -> bool:
-    return is_locked(_get_lock_path())
+    return is_locked(get_worker_lock_path())
 
 
 def start_worker(node: str) -> None:
     """Start the worker, and wait until it holds its lock. Raises ControlError or OSError if that fails."""
-    os.close(os.open(_get_lock_path(), os.O_RDONLY | os.O_CREAT, 0o600))
+    os.close(os.open(get_worker_lock_path(), os.O_RDONLY | os.O_CREAT, 0o600))
     argv = python_argv("hbcore.admin.roll.worker")
     if _uses_systemd():
         template = resources.files("hbcore.admin.install").joinpath("templates", UNIT_NAME).read_text()
@@ -85,8 +81,8 @@ def claim_worker_lock() -> bool | None:
     Returns:
         Whether the host has booted since `start_worker`, or None if another worker has the lock.
     """
-    has_booted = not _get_lock_path().exists()
-    fd = os.open(_get_lock_path(), os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    has_booted = not get_worker_lock_path().exists()
+    fd = os.open(get_worker_lock_path(), os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
     deadline = time.monotonic() + 5.0  # `is_worker_running` holds the lock for a moment
     while time.monotonic() < deadline:
         try:

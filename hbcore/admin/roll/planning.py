@@ -28,7 +28,7 @@ async def plan_roll(client: ApiClient, options: RollOptions) -> RollPlan:
     """Return the plan of a roll. Raises ControlError if it would be unsafe, or an option names nothing."""
     status = await client.get_full_status()
     options = _resolve_names(options, status)
-    nodes = [node.name for node in status.nodes if not node.witness and node.name not in options.skip]
+    nodes = [node.name for node in status.nodes if node.name not in options.skip]
     if not nodes:
         raise ControlError("roll-no-nodes")
     obstacle = readiness.find_cluster_obstacle(status, nodes)
@@ -43,8 +43,6 @@ async def plan_roll(client: ApiClient, options: RollOptions) -> RollPlan:
     for turn in turns:
         if down := _join_names([*turn.manual, *turn.dependents], status):
             warnings.append(make_message("roll-outage-warning", groups=down, node=turn.node))
-    witnesses = (node.name for node in status.nodes if node.witness and node.name not in options.skip)
-    warnings += (make_message("roll-witness-skipped", node=name) for name in witnesses)
     return RollPlan(cluster=status.cluster, options=options, turns=turns, warnings=warnings)
 
 

@@ -16,13 +16,14 @@ import msgspec
 
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.roll import RollLogEntry, RollRecord
+from hbcore.api.roll_status import write_roll_status
 from hbcore.api.schema.base import Message
 from hbcore.host.storage import atomic_file
-from hbcore.model.stored_format import Migrations
+from hbcore.model.stored_format import Migrations, keep
 from hbcore.paths import get_state_dir
 
-FORMAT = 1  # of the record, and of the log that belongs to it
-MIGRATIONS: Migrations = {}
+FORMAT = 2  # of the record, and of the log that belongs to it
+MIGRATIONS: Migrations = {1: keep}
 MAX_READ_BYTES = 128 << 10
 
 
@@ -56,6 +57,7 @@ def read_record() -> RollRecord | None:
 def write_record(record: RollRecord) -> None:
     """Store the record. Space is reserved, because an upgrade that fills the disk must still be able to fail."""
     atomic_file.write(_get_path("json"), FORMAT, record, reserve=True)
+    write_roll_status(record.to_status())
 
 
 def clear_log() -> None:

@@ -21,13 +21,13 @@ from msgspec.structs import replace
 
 from hbcore import set_process_name
 from hbcore.admin.roll import host, planning, readiness, signals, storage, user_command
-from hbcore.admin.roll.cluster import LocalCluster, list_origins, list_returns
+from hbcore.admin.roll.cluster import LocalCluster, build_pin, list_origins, list_returns
 from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.roll import RollRecord, RollStep, TurnState
+from hbcore.api.requests.roll import RollRecord, TurnState
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus, RollStep
 from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import patches
 
@@ -122,6 +122,7 @@ class RollWorker:
         deadline = time.monotonic() + RESTORE_TIMEOUT_S
         while self.state.stopped and not self._is_late:
             try:
+                await self._pin_moved_groups()
                 await self._end_standby()
                 await self._start_manual_groups()
             except ControlError as error:
@@ -306,6 +307,9 @@ class RollWorker:
     async def _return_groups(self) -> None:
         await self._end_standby()
         await self._await(self._find_return_obstacle, is_patient=True)
+        if self.state.pinned:
+            await self._restore_pins()
+            await self._await(self._find_return_obstacle, is_patient=True)
         if returns := list_returns(self.state.origins, status := await self.cluster.get_status()):
             groups = ", ".join(status.display_names[change.subject] for change in returns)
             storage.append_log(make_message("roll-returning-groups", groups=groups))
@@ -337,6 +341,22 @@ class RollWorker:
         """Make sure that Pacemaker applies the next commands on all nodes, although one has just joined."""
         if self.record.is_pacemaker:
             await patches.align_versions()
+
+    async def _pin_moved_groups(self) -> None:
+        """Pin the groups that have left this node where they are, so that none fails back after a failed turn."""
+        await self._prepare_changes()
+        status = await self.cluster.get_status()
+        for change in list_returns(self.state.origins, status):
+            group = change.subject
+            node = self.state.pinned.get(group, change.after.value)
+            self._update_state(pinned={**self.state.pinned, group: node})
+            await self.cluster.replace_pin(group, self.state.origins[group].pin, build_pin(group, node, status))
+
+    async def _restore_pins(self) -> None:
+        status = await self.cluster.get_status()
+        for group, node in self.state.pinned.items():
+            await self.cluster.replace_pin(group, build_pin(group, node, status), self.state.origins[group].pin)
+        self._update_state(pinned={})
 
     async def _end_standby(self) -> None:
         await self._prepare_changes()

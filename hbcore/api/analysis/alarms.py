@@ -16,10 +16,11 @@ from hbcore.api.schema.status import Alarm
 AlarmSeverity = Literal["warning", "critical"]
 SummaryFlag = Literal["", "contact", "ping", "group", "host", "fence-device", "balancer", "diverged"]
 IncidentScope = Literal["contact", "group", "node", "subject", "links", "cluster"]
-IncidentView = Literal["", "logs", "events", "links", "fencing"]
+IncidentView = Literal["", "logs", "events", "links", "fencing", "roll"]
 Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "redundancy", "group"]
 
 INCOMPATIBLE_VERSION = "alarm-incompatible-version"
+ROLL_STOPPED = "alarm-roll-stopped"
 STATE_LOST = "alarm-state-lost"
 NODE_NOT_SEEN = "alarm-node-not-seen"
 # A peer that has left and returns with another key is never heard again, so only these causes show that it runs.
@@ -129,6 +130,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("alert-delivery",     "cluster", "no-alerts",     command="alert test"),
     Cause("state-file",         "node",    "records"),
     Cause("disagreement",       "cluster", "later",         view="links"),
+    Cause("roll-stopped",       "cluster", "roll",          "resume-roll", "cluster roll --follow", view="roll"),
     Cause("node-stopped",       "subject", "redundancy",    "start-node"),
     Cause("standby-stopped",    "subject", "redundancy",    "await-standby"),
     Cause("node-joining",       "subject", "redundancy",    "wait"),
@@ -295,6 +297,8 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-membership-change":      AlarmKind("membership", "warning", "", None),
     "alarm-keys-not-rotated":       AlarmKind("old-keys", "warning", "host", LATER),
     "alarm-secret-differs":         AlarmKind("secret", "warning", "host", LATER),
+    # Critical, because warnings send no alerts while a node is in standby.
+    ROLL_STOPPED:                   AlarmKind("roll-stopped", "critical", "host", SOON, is_redundancy_only=True),
     "alarm-migration":              AlarmKind("migration", "warning", "host", LATER, is_migratable=True),
     "pcmk-why-no-device":           AlarmKind("cluster-blocked", "warning", "", LATER),
     "pcmk-why-stop-all":            AlarmKind("cluster-blocked", "warning", "", LATER),

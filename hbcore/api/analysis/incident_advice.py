@@ -51,7 +51,8 @@ class NextAction(ApiStruct, frozen=True, kw_only=True):
         text: The advice in words.
         command: The hbctl command line for `action`, or else one that helps with the advice; "" if there is none.
         action: The command that completes the advice, to be previewed and confirmed; null if there is none.
-        view: What to look at first: the "logs" of `resource`, the "events", the "links" or the "fencing"; or "".
+        view: What to look at first: the "logs" of `resource`, the "events", the "links", the "fencing" or the
+            "roll"; or "".
         group: The ID of the group concerned; "" if there is none.
         node: The node concerned; "" if there is none.
     """
@@ -139,6 +140,9 @@ class Adviser:
         lead = self._findings[0]
         if story.fault is None:
             return self._advise("ask-peer", node=lead.problem.subject)
+        if story.kind in ("standby", "standby-stopped") and self._has_unfinished_roll():
+            # The roll ends its own standbys. Bringing the node online would send groups to it before it reboots.
+            return self._advise("await-roll", command="hbctl cluster roll --follow", view="roll")
         fault = story.fault
         action = self._advise_by_table(fault.cause, lead, fault.group, fault.node, fault.resource)
         if story.diagnosed is not None:
@@ -150,6 +154,9 @@ class Adviser:
         if self._status.is_pacemaker and lead.problem.subject in self._cluster.nodes:
             action = self._advise_on_pacemaker_node(lead) or action
         return action
+
+    def _has_unfinished_roll(self) -> bool:
+        return self._status.roll is not None and self._status.roll.state in ("running", "stopped")
 
     def _advise(
         self, step: str, *, action: Action | None = None, command: str = "", view: IncidentView = "", **args: str

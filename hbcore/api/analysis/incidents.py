@@ -204,7 +204,7 @@ def _absorb_standbys(incidents: Sequence[Incident]) -> list[Incident]:
     kept: list[Incident] = []
     for incident in incidents:
         advised = [item.action.action for item in kept] if incident.kind == "standby" else []
-        if incident.action.action in advised:
+        if incident.action.action is not None and incident.action.action in advised:
             index = advised.index(incident.action.action)
             kept[index] = replace(kept[index], details=[*kept[index].details, *incident.details])
         else:

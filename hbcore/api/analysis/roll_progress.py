@@ -6,18 +6,17 @@ Each node speaks for itself. For one that does not answer, the others know only 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Literal
 
 from msgspec import Struct
 
 from hbcore.api.analysis.outages import format_expected_downtime
 from hbcore.api.errors import make_message
-from hbcore.api.requests.roll import RollPlan, RollRecord, RollReport, RollStep, RollTurn
+from hbcore.api.requests.roll import RollPlan, RollRecord, RollReport, RollTurn
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import RollState, RollStep
 from hbcore.messages.coded_text import coded
 
-RollState = Literal["running", "stopped", "done", "abandoned"]
 _ECHO_CODES = ("roll-peer-stopped", "roll-abandoned")  # of failures that only follow from another one
 
 
@@ -131,6 +130,8 @@ def _list_leftovers(
         state = records[turn.node].state if turn.node in records else None
         if state is not None and node.step != "done":
             holds_standby, stopped = state.holds_standby, state.stopped
+            for group, host in state.pinned.items():
+                yield make_message("roll-left-pinned", group=names.get(group, group), host=host, node=turn.node)
         elif node.step == "rebooting":
             holds_standby, stopped = not turn.stays_standby, turn.manual
         else:

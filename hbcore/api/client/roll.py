@@ -34,6 +34,7 @@ from hbcore.api.requests.roll import (
     RollLogEntry,
     RollOptions,
     RollPlan,
+    RollRecord,
     RollReport,
 )
 from hbcore.api.schema.base import Role
@@ -75,7 +76,9 @@ class _NodeLink:
         routes: Sequence[ConnectionTarget],
         open_route: Callable[..., contextlib.AbstractAsyncContextManager[ApiClient]],
         may_log_in: bool,
+        is_witness: bool,
     ) -> None:
+        self.is_witness = is_witness
         self.report: RollReport | None = None
         self.error: ControlError | None = None
         self.asked_at = -float("inf")
@@ -105,6 +108,7 @@ class _NodeLink:
                         raise
                     errors.append(error)
                 else:
+                    self._client.allow_witness = self.is_witness
                     self._routes = [route]
                     self._may_log_in = False  # a prompt after a reboot would hold up the display
                     return self._client
@@ -116,7 +120,7 @@ class _NodeLink:
 
 
 class RollSession:
-    """Connections to all servers of a cluster, and what they report about a roll. Call `close` afterward.
+    """Connections to all nodes of a cluster, and what they report about a roll. Call `close` afterward.
 
     Attributes:
         progress: The state of the current or latest roll, as of the last `refresh`; None if none is known.
@@ -153,9 +157,8 @@ class RollSession:
         self._entry_node = status.node
         open_route = partial(connect, tool=tool, role=role, host_key_prompt=host_key_prompt, direct=True)
         self._links = {
-            node.name: _NodeLink(list_routes(status, entries, node.name), open_route, may_log_in)
+            node.name: _NodeLink(list_routes(status, entries, node.name), open_route, may_log_in, node.witness)
             for node in status.nodes
-            if not node.witness
         }
 
     async def close(self) -> None:
@@ -176,6 +179,17 @@ class RollSession:
     def has_answer(self) -> bool:
         """True if a node answers. Otherwise `progress` is out of date."""
         return bool(self._collect_reports())
+
+    @property
+    def last_options(self) -> RollOptions | None:
+        """The options of `progress` as a server has them. A witness must not choose the command of the next roll."""
+        records = self._list_records(self.progress.record.id) if self.progress is not None else {}
+        return next((item.plan.options for node, item in records.items() if not self._links[node].is_witness), None)
+
+    def _list_records(self, roll_id: str) -> dict[str, RollRecord]:
+        """Return the records of a roll, for the nodes that answer."""
+        records = {node: link.report.record for node, link in self._links.items() if link.report is not None}
+        return {node: record for node, record in records.items() if record is not None and record.id == roll_id}
 
     async def refresh(self, *, is_thorough: bool = False) -> None:
         """Update `progress`. Unless `is_thorough`, a node that is slow to answer is not waited for."""
@@ -238,11 +252,12 @@ class RollSession:
     # -- Changes -------------------------------------------------------------------------------------------------------
 
     async def fetch_plan(self, options: RollOptions) -> RollPlan:
-        """Return the plan from a node that answers. Raises ControlError if the roll is refused.
+        """Return the plan from a server that answers. Raises ControlError if the roll is refused.
 
         That node only resolves the names in the options. It must not be able to choose what the others run as root.
         """
-        node = min(self._links, key=lambda node: (self._links[node].error is not None, node != self._entry_node))
+        servers = (node for node, link in self._links.items() if not link.is_witness)
+        node = min(servers, key=lambda node: (self._links[node].error is not None, node != self._entry_node))
         plan = await (await self._links[node].get_client()).query(PreviewRoll(options=options))
         return replace(plan, options=replace(options, skip=plan.options.skip, place=plan.options.place))
 
@@ -250,6 +265,9 @@ class RollSession:
         """Preview a new roll, which every node must accept. Raises ControlError if it is refused."""
         earlier = await self._require_no_roll()
         plan = await self.fetch_plan(options)
+        for node, link in self._links.items():
+            if link.is_witness and node in plan.order and options.has_secret:
+                raise ControlError("roll-witness-sees-secret", node=node)
         roll_id = generate_job_id()
         replaces = earlier.record.id if earlier is not None else ""
         requests = {node: JoinRoll(id=roll_id, node=node, plan=plan, replaces=replaces) for node in plan.order}
@@ -271,10 +289,11 @@ class RollSession:
 
     async def plan_resume(self) -> RollChange:
         """Preview the rest of a roll that has stopped. Raises ControlError unless every node can resume it."""
-        progress = await self._require_unfinished()
+        progress = await self.require_progress()
+        if progress is None or progress.is_over:
+            raise ControlError("roll-none")
         plan = progress.record.plan
-        records = [link.report.record for link in self._links.values() if link.report and link.report.record]
-        attempt = 1 + max(record.attempt for record in records if record.id == progress.record.id)
+        attempt = 1 + max(record.attempt for record in self._list_records(progress.record.id).values())
         requests = dict.fromkeys(plan.order, ResumeRoll(id=progress.record.id, attempt=attempt))
         drafts = await self._draft(requests)
         remaining = [node.turn.node for node in progress.nodes if node.step != "done"]
@@ -282,10 +301,16 @@ class RollSession:
         return RollChange(preview, partial(self._apply, requests, drafts), plan)
 
     async def plan_abandon(self) -> RollChange:
-        """Preview the end of an unfinished roll. A node that does not answer learns of it from the others."""
-        progress = await self._require_unfinished()
+        """Preview the end of a roll on each node that answers and does not know it to be over.
+
+        A node that has missed the end raises an alarm when it returns, so this can be repeated for it.
+        """
+        progress = await self.require_progress()
+        records = self._list_records(progress.record.id) if progress is not None else {}
+        members = [node for node, record in records.items() if not record.is_over]
+        if progress is None or not members:
+            raise ControlError("roll-none")
         request = AbandonRoll(id=progress.record.id)
-        members = [node for node in self._links if self.get_roll_id(node) == request.id and node not in self.errors]
         requests = dict.fromkeys(members, request)
         steps = [make_message("roll-abandon-step"), *progress.leftovers]
         preview = DraftResult(command=request.format_command(), steps=steps)
@@ -297,12 +322,6 @@ class RollSession:
         if earlier is not None and not earlier.is_over:
             raise ControlError("roll-in-progress", node=earlier.current_node or earlier.record.node)
         return earlier
-
-    async def _require_unfinished(self) -> RollProgress:
-        progress = await self.require_progress()
-        if progress is None or progress.is_over:
-            raise ControlError("roll-none")
-        return progress
 
     def _build_preview(self, plan: RollPlan, command: str, nodes: Sequence[str]) -> DraftResult:
         steps = [describe_work(plan)]

@@ -6,23 +6,26 @@ nodes need no client. `DescribeRoll` returns the progress of one node.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Annotated, Any, Literal
+from collections.abc import Iterable, Iterator
+from typing import Annotated, Any
 
 from msgspec import Meta
+from msgspec.structs import replace
 
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, OptionSet, QueryRequest
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.changes import JobId
+from hbcore.api.schema.status import RollStatus, RollStep
 from hbcore.messages.time_format import format_duration_option
+from hbcore.model.undo import Setting
 from hbcore.redact import redact_by_context
 
 MAX_COMMAND_BYTES = 16 << 10
 DEFAULT_TIMEOUT_S = 900  # a server may spend ten minutes in its firmware
 MAX_TIMEOUT_S = 86400
 
-RollStep = Literal["waiting", "checking", "evacuating", "running", "rebooting", "joining", "returning", "done"]
 _Name = Annotated[str, Meta(min_length=1, max_length=255)]
 
 
@@ -46,10 +49,27 @@ class RollOptions(OptionSet, frozen=True, kw_only=True):
     timeout: Annotated[int, Meta(ge=1, le=MAX_TIMEOUT_S)] = DEFAULT_TIMEOUT_S
 
     @property
+    def has_secret(self) -> bool:
+        """True if the command contains a password that can be recognized by its context."""
+        text = self.run.decode(errors="replace")
+        return redact_by_context(text) != text
+
+    @property
     def shown_command(self) -> str:
         """The command for display: on one line, with secrets masked, and with escapes for invisible characters."""
         text = redact_by_context(self.run.decode(errors="backslashreplace"))
         return "".join(char if char.isprintable() else char.encode("unicode_escape").decode() for char in text)
+
+
+def parse_placements(words: Iterable[str]) -> dict[str, str]:
+    """Return `RollOptions.place` for words of the form GROUP=NODE. Raises ControlError for any other word."""
+    place = {}
+    for word in words:
+        group, _, node = word.rpartition("=")
+        if not (group and node):
+            raise ControlError("roll-usage-place", text=word)
+        place[group] = node
+    return place
 
 
 class RollTurn(ApiStruct, frozen=True, kw_only=True):
@@ -98,10 +118,12 @@ class GroupOrigin(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         node: The node on which it ran, or was promoted.
         is_held: Its automatic failback was suspended there.
+        pin: Its pin at that time, as in an undo record.
     """
 
     node: str
     is_held: bool = False
+    pin: Setting = Setting()
 
 
 class TurnState(ApiStruct, frozen=True, kw_only=True):
@@ -116,6 +138,7 @@ class TurnState(ApiStruct, frozen=True, kw_only=True):
         promotable: Those whose instance could have been promoted.
         origins: The groups to take back, by ID.
         stopped: The groups that the roll has stopped, and has not started again.
+        pinned: The node on which the roll has pinned a group after a failure, by group.
         holds_standby: The roll has put the node in standby, and has not brought it online again.
         has_run: The command has succeeded.
         has_rebooted: The node has booted since.
@@ -129,6 +152,7 @@ class TurnState(ApiStruct, frozen=True, kw_only=True):
     promotable: list[str] = []
     origins: dict[str, GroupOrigin] = {}
     stopped: list[str] = []
+    pinned: dict[str, str] = {}
     holds_standby: bool = False
     has_run: bool = False
     has_rebooted: bool = False
@@ -184,6 +208,12 @@ class RollRecord(ApiStruct, frozen=True, kw_only=True):
     def is_over(self) -> bool:
         """True if the roll can neither continue nor be resumed."""
         return self.is_complete or self.is_abandoned
+
+    def to_status(self) -> RollStatus:
+        status = RollStatus(id=self.id, attempt=self.attempt, state="running", step=self.step)
+        if self.is_over:
+            return replace(status, state="done" if self.is_complete else "abandoned")
+        return status if self.failure is None else replace(status, state="stopped", failure=self.failure)
 
 
 class RollLogEntry(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):

@@ -585,6 +585,30 @@ class StateOverride(ApiStruct, frozen=True, kw_only=True):
     procedure: str = ""
 
 
+RollState = Literal["running", "stopped", "done", "abandoned"]
+RollStep = Literal["waiting", "checking", "evacuating", "running", "rebooting", "joining", "returning", "done"]
+
+
+class RollStatus(ApiStruct, frozen=True, kw_only=True):
+    """One node's part in a roll, without the command and its output.
+
+    Attributes:
+        id: Identifies the roll.
+        attempt: 1, plus the number of times that the roll has been resumed.
+        state: "stopped" if the roll has failed, and can be resumed.
+        step: The step of the node.
+        failure: Why the roll has stopped; null in the other states.
+        is_active: The roll is running, and the node's worker is too.
+    """
+
+    id: str
+    attempt: int
+    state: RollState
+    step: RollStep
+    failure: Message | None = None
+    is_active: bool = False
+
+
 class Acknowledgment(ApiStruct, frozen=True, kw_only=True):
     """A record that an operator has seen an alarm. It does not apply if the alarm clears and returns.
 
@@ -720,6 +744,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         accepted_risks: The acceptances in the responding node's configuration.
         other_partitions: In the merged view, the nodes that have answered although they are cut off.
         refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
+        roll: The responding node's part in the latest roll since it has booted; null if there is none.
     """
 
     api: str
@@ -752,6 +777,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     other_partitions: list[PartitionStatus] = []
     refusals: list[CommandRefusal] = []
     label: str = ""
+    roll: RollStatus | None = None
 
     @property
     def display_name(self) -> str:

@@ -15,7 +15,14 @@ from hbcore.api.client.connection import ApiClient
 from hbcore.api.client.roll import POLL_INTERVAL_S, RollChange, RollSession
 from hbcore.api.client.target import parse_socket
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.roll import DEFAULT_TIMEOUT_S, MAX_COMMAND_BYTES, MAX_TIMEOUT_S, RollLogEntry, RollOptions
+from hbcore.api.requests.roll import (
+    DEFAULT_TIMEOUT_S,
+    MAX_COMMAND_BYTES,
+    MAX_TIMEOUT_S,
+    RollLogEntry,
+    RollOptions,
+    parse_placements,
+)
 from hbcore.api.schema.changes import ApplyResult
 from hbcore.cli.changes import review_plan
 from hbcore.cli.command import DurationType, Invocation, command, job_options, option
@@ -52,7 +59,7 @@ def roll(
         run=_encode_command(run),
         reboot=reboot,
         stop_manual=stop_manual,
-        place=dict(map(_parse_placement, place)),
+        place=_parse_placements(place),
         skip=list(skip),
         timeout=max(1, round(timeout or DEFAULT_TIMEOUT_S)),
     )
@@ -81,11 +88,11 @@ def _encode_command(text: str | None) -> bytes:
     return data
 
 
-def _parse_placement(text: str) -> tuple[str, str]:
-    group, _, node = text.rpartition("=")
-    if not (group and node):
-        raise click.UsageError(format_message("roll-usage-place", text=text))
-    return group, node
+def _parse_placements(words: Sequence[str]) -> dict[str, str]:
+    try:
+        return parse_placements(words)
+    except ControlError as error:
+        raise click.UsageError(str(error)) from None
 
 
 class _Follower:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.api.analysis.alarms import ALARMS, STATE_LOST, AlarmSeverity, RaiseAlarm, make_alarm
+from hbcore.api.analysis.alarms import ALARMS, ROLL_STOPPED, STATE_LOST, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
 from hbcore.config.mounts import find_mount_point, is_writable_local_mount
@@ -171,6 +171,8 @@ def _add_host_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm
         )
     if inputs.is_migrating:
         alarm("alarm-migration", "")
+    if inputs.roll is not None and inputs.roll.failure is not None:
+        alarm(ROLL_STOPPED, "", reason=inputs.roll.failure.coded)
     if inputs.new_hostname:
         alarm("alarm-hostname-changed", state.node_name, node=state.node_name, hostname=inputs.new_hostname)
     if inputs.scsi_key_error:

@@ -120,6 +120,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
         api=API_VERSION,
         cluster=state.config.cluster,
         label=state.config.label,
+        roll=inputs.roll,
         node=state.node_name,
         coordinator=None,
         generation=engine.generation,

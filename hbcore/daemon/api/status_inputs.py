@@ -11,7 +11,7 @@ from hbcore.alerts.dispatcher import DeliveryFailure
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.lvs import LvsDirector
-from hbcore.api.schema.status import CheckStatus
+from hbcore.api.schema.status import CheckStatus, RollStatus
 from hbcore.config.mounts import Mount
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.daemon.drivers.disks import BusyDisk
@@ -70,6 +70,7 @@ class StatusInputs(Struct):
     unit_warnings: list[UnitWarning] = field(default_factory=list)
     unmonitored_groups: frozenset[str] = frozenset()  # UnitReport.unmonitored_groups
     alert_failures: Sequence[DeliveryFailure] = ()  # AlertDispatcher.failures
+    roll: RollStatus | None = None
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     missing_disks: Sequence[RequiredDisk] = ()

@@ -39,8 +39,6 @@ PREVIEW = {
     "roll-hazard": "The roll acts as root on each of these nodes, and goes on without this terminal.",
     "roll-outage-warning": "{groups} will be down for the whole turn of {node}",
     "roll-waits-first": "the roll waits before its first turn: {obstacle}",
-    "roll-witness-skipped": "{node} is a witness, and is left alone",
-    "roll-lab-warning": "the demo's nodes share /usr and /home with this machine, so the command can change them",
     "roll-join-step": "make {node} take part in the roll",
     "roll-leave-step": "end the roll on {node}",
     "roll-abandon-step": "End the roll. A command that is running is not interrupted, and no further step begins.",
@@ -50,6 +48,8 @@ REFUSALS = {
     "roll-nothing-to-do": "a roll needs a command, a reboot or both",
     "roll-bad-command": "the command is empty, longer than 16 KiB, or contains a NUL character",
     "roll-no-nodes": "every node is skipped",
+    "roll-witness-sees-secret": "the command contains a password, which the witness {node} must not get. Read it from "
+    "a file, or skip that node",
     "roll-no-systemd": "{node} does not run systemd, so a roll cannot reboot it",
     "roll-unreachable": "a roll needs a connection to {node}: {error}",
     "roll-in-progress": "another roll is unfinished on {node}. See `hbctl cluster roll --follow`, or end it with "
@@ -110,9 +110,12 @@ PROGRESS = {
     "roll-interrupted": "{node} has restarted unexpectedly, or its roll process was killed",
     "roll-no-worker": "no node that answers is working on the roll",
     "roll-abandoned": "the roll was abandoned",
+    "alarm-roll-stopped": "The roll has stopped: {reason}",
     "roll-stopped": "the roll has stopped: {reason}. Once that is repaired, continue with "
     "`hbctl cluster roll --resume`. To give up, run `hbctl cluster roll --abandon`",
     "roll-left-standby": "{node} is still in standby; `hbctl online {node}` ends that",
+    "roll-left-pinned": "{group} is pinned to {host}, so that it does not return to {node}; "
+    "`hbctl group unpin {group}` ends that",
     "roll-left-stopped": "{group} is DOWN. Once {node} is online, run `hbctl group start {group}`",
     "roll-state-running": "The roll is running: {done} of {count} nodes done. It needs no terminal.",
     "roll-state-abandoned": "The roll was abandoned, with {done} of {count} nodes done.",

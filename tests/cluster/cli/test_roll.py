@@ -6,6 +6,7 @@ The lab stands in for systemd when a node reboots. `make installed ARGS=roll` us
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import subprocess
 import sys
@@ -13,8 +14,11 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.schema.status import ClusterStatus
 from screens.app import HbApp
 from screens.dialogs.roll import RollForm
 from screens.pages.roll import RollPage
@@ -27,6 +31,7 @@ from tests.support.tui.pilot import NARROW, TuiDriver, run_app
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 TUI_TIMEOUT_S = 120.0
+SECOND_VIP = "192.168.100.101"
 TURNS = "/.storage/turns"  # all nodes share this directory
 RECORD_TURN = f"hostname >>{TURNS}"
 WAIT_FOR_RELEASE = f"{RECORD_TURN}; until [ -e /.storage/release ]; do sleep 0.2; done"
@@ -82,6 +87,12 @@ def get_states(c: DatabaseCluster, node: str = "node1") -> dict[str, str]:
     return {member["name"]: member["state"] for member in c.status(node)["nodes"]}
 
 
+def get_advice(c: DatabaseCluster, node: str) -> dict[str, str]:
+    """Return the next command of each incident, by the code of its title."""
+    incidents = list_incidents(msgspec.convert(c.status(node), ClusterStatus), [])
+    return {incident.cause.code: incident.action.command for incident in incidents}
+
+
 def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> None:
     assert c.hbctl("node1", "standby", "node3").code == 0
     starts = len(c.starts())
@@ -132,11 +143,22 @@ def test_failure_stops_the_roll_and_resume_repeats_only_that_node(c: DatabaseClu
     assert "failed on node1 with exit status 7" in outcome["error"]["text"]
     assert get_states(c)["node1"] == "standby"
     c.wait_serving("node2")
+    advice = get_advice(c, "node2")
+    assert advice["incident-roll-stopped"] == advice["incident-standby"] == "hbctl cluster roll --follow"
     assert "unfinished" in roll(c, "--run", "true", "--yes").err
     c.run("node1", "rm", "/run/broken")
     assert roll(c, "--resume", "--yes", node="node3").code == 0
     assert list_turns(c) == ["node2", "node3", "node1", "node1"]
     c.wait_serving("node1")
+    c.wait_healthy()
+
+
+@pytest.mark.slow
+def test_command_cannot_write_to_the_files_of_the_host(c: DatabaseCluster) -> None:
+    paths = ["/etc/passwd", "/etc/default", "/usr/bin", os.getcwd()]
+    script = f"for path in {shlex.join(paths)} /etc/ha.d; do [ ! -w $path ] || echo $path >>{TURNS}; done"
+    assert roll(c, "--run", script, "--skip", "node1", "--skip", "node2", "--yes").code == 0
+    assert list_turns(c) == ["/etc/ha.d"]
 
 
 @pytest.mark.slow
@@ -145,6 +167,7 @@ def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: Databas
     start = f"setsid {hbctl} {shlex.quote(WAIT_FOR_RELEASE + '; echo finished')} >/dev/null 2>&1 &"
     c.run("node1", "sh", "-c", f"{start} until [ -s {TURNS} ]; do sleep 0.1; done; kill -HUP -$!", timeout=200)
 
+    assert get_advice(c, "node3")["incident-standby"] == "hbctl cluster roll --follow"
     assert roll(c, "--abandon", "--yes", "--no-wait", node="node3").code == 0
     c.run("node1", "touch", "/.storage/release")
     result = roll(c, "--follow")
@@ -152,6 +175,7 @@ def test_roll_outlives_its_client_and_abandon_lets_the_command_finish(c: Databas
     assert "node2 | finished" in result.err
     assert result.code == 1 and "abandoned" in result.err and "hbctl online node2" in result.out
     assert list_turns(c) == ["node2"]
+    assert get_advice(c, "node3")["incident-standby"] == "hbctl online node2"
 
 
 @pytest.mark.slow
@@ -222,6 +246,9 @@ def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: Data
     assert list_turns(c) == ["node2"]
     c.repair()
     until(lambda: roll(c, "--run", "true", "--dry-run").code == 0, 120, 2)  # node2 has missed the end of the roll
+    until(lambda: "incident-roll-stopped" in get_advice(c, "node2"), 60)
+    assert roll(c, "--abandon", "--yes").code == 0
+    assert "incident-roll-stopped" not in get_advice(c, "node2")
 
 
 @pytest.mark.slow
@@ -229,15 +256,22 @@ def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: Data
 def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topology) -> None:
     for c in run_cluster(topology):
         assert c.hbctl("node1", "group", "edit", VIP, "--failover", "manual", "--yes").code == 0
+        home = "node1"
+        add = c.hbctl("node1", "group", "add", f"{SECOND_VIP}/24", "--prefer", home, "--failback", "auto", "--yes")
+        assert add.code == 0, add
         c.wait_healthy()
-        home = c.status("node1")["groups"][0]["home"]
+        assert [group["node"] for group in c.status("node1")["groups"]] == [home, home]
         starts = len(c.starts())
         assert "--stop-manual" in roll(c, "--run", RECORD_TURN, "--yes").err
+        if topology.witnesses:
+            assert "the witness node3" in roll(c, "--run", "true --password=hunter2", "--stop-manual", "--yes").err
         c.run(home, "touch", "/run/broken")
 
         command = f"{RECORD_TURN}; [ ! -e /run/broken ]"
-        assert roll_from_outside(c, "--run", command, "--reboot", "--stop-manual", "--yes").code == 1
+        result = roll_from_outside(c, "--run", command, "--reboot", "--stop-manual", "--yes")
+        assert result.code == 1 and f"hbctl group unpin {SECOND_VIP}" in result.out, result
         c.wait_serving(home)  # a failure does not leave it down
+        assert c.status("node1")["groups"][1]["node"] == "node2"  # but nothing fails back to that node
         c.run(home, "rm", "/run/broken")
         result = roll_from_outside(c, "--resume", "--yes")
 
@@ -245,4 +279,6 @@ def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topolog
         c.wait_serving(home)
         assert c.starts()[starts:] == [home, home]
         assert c.status("node1")["groups"][0]["home"] == home
-        assert set(list_turns(c)) == set(topology.servers)
+        assert c.status("node1")["groups"][1]["node"] == home
+        assert not c.status("node1")["location_overrides"]
+        assert set(list_turns(c)) == set(c.nodes)

@@ -16,6 +16,7 @@ from hbcore.api.requests.roll import RollLogEntry
 @pytest.fixture(autouse=True)
 def state_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path / "run"))
 
 
 def read_log() -> list[RollLogEntry]:

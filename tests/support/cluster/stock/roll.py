@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from tests.support.cluster.containers import Container
+from tests.support.cluster.rack import WEBHOOK_URL
 from tests.support.cluster.stock.cluster import StockCluster, wait_for
 from tests.support.wait import until
 
@@ -72,6 +73,9 @@ class RollSite:
         for service in self.c.services:
             self.c.wait_served(service)
 
+    def wait_alert(self, text: str) -> None:
+        wait_for(lambda: any(text in alert["message"] for alert in self.c.rack.alerts), f"an alert with {text!r}")
+
     def wait_healthy(self) -> None:
         wait_for(lambda: self.c.node1.execute("hbctl health").returncode == 0, "health to be OK")
 
@@ -79,6 +83,7 @@ class RollSite:
         """Run a scenario, assert the invariants, and return what the clients have seen."""
         since = time.monotonic()
         self.boots.clear()
+        self.c.rack.alerts.clear()
         scenario(self)
         self.wait_healthy()
         assert not self.c.rack.resets, f"unexpected fencing: {self.c.rack.resets}"
@@ -112,6 +117,7 @@ def run_roll_site(c: StockCluster) -> Iterator[RollSite]:
     for service in c.services:
         arguments = service.format_group_add(service.unit)
         c.hbctl(arguments.replace("--prefer node1", f"--prefer {site.homes[service.name]}"))
+    c.node1.run(f"echo {WEBHOOK_URL} >/root/url; hbctl alert add ops --url-file /root/url --yes")
     c.hbctl("group remove vip --yes")  # the address of setup
     site.wait_healthy()
     site.assert_served()
@@ -134,6 +140,7 @@ def upgrade_and_reboot(site: RollSite) -> None:
     since = time.monotonic()
     output = site.roll("--run", UPGRADE, "--reboot", "--yes")
     assert site.boots == site.order
+    assert not site.c.rack.alerts, "planned work has sent an alert"
     for node in site.c.nodes:
         assert f"{node.name} | Setting up " in output
         assert node.run(VERSIONS) == site.c.node1.run(VERSIONS) != before
@@ -150,6 +157,7 @@ def fail_and_resume(site: RollSite) -> None:
         assert text in output
     assert site.boots == site.order[:-2]
     site.assert_served()
+    site.wait_alert("The roll has stopped")
     assert "unfinished" in site.roll("--reboot", "--yes", code=1)
     site.c.node1.run("rm /root/broken")
     site.roll("--resume", "--yes", host="node2")
@@ -164,6 +172,7 @@ def lose_node(site: RollSite) -> None:
     assert "node1 has not returned" in output
     assert site.boots == site.order[:-1]
     site.assert_served()
+    site.wait_alert("node1 has not returned")
     site.roll("--resume", "--yes", host="node2", code=1)
     site.held.clear()
     site.c.rack.switch.power_on(site.c.node1).result()

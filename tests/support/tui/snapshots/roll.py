@@ -25,7 +25,7 @@ from screens.dialogs.roll import RollForm
 from tests.support.tui.snapshots.cluster import CACHE, DB, MAIL, NOW, PROXY, WEB, ShopNode
 from tests.support.tui.snapshots.recorder import Recorder
 
-COMMAND = "apt-get update && apt-get -y upgrade"
+COMMAND = "apt-get update && apt-get -y -o DPkg::Options::=--force-confold upgrade"
 ROLL_ID = "5d9a81335d9a8133"
 OUTPUT = (
     "Reading package lists...",

@@ -27,6 +27,9 @@ class RecordingWorker(worker.RollWorker):
         )
         self.verbs: list[str] = []
 
+    async def _pin_moved_groups(self) -> None:
+        self.verbs.append("pin")
+
     async def _execute(self, action: Action) -> None:
         self.verbs.append(action.verb)
 
@@ -34,9 +37,10 @@ class RecordingWorker(worker.RollWorker):
 @pytest.fixture(autouse=True)
 def state_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path / "run"))
 
 
-@pytest.mark.parametrize(("away_s", "verbs"), [(60, ["online", "group-start"]), (86_400, [])])
+@pytest.mark.parametrize(("away_s", "verbs"), [(60, ["pin", "online", "group-start"]), (86_400, [])])
 async def test_manual_group_is_started_again_only_if_its_node_returns_in_time(away_s: float, verbs: list[str]) -> None:
     node = RecordingWorker(away_s)
     await node._stop(make_message("roll-peer-stopped", node="b"))
