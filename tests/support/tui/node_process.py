@@ -22,6 +22,8 @@ from hbcore.api.node_facts import NodeFacts, ServiceFact
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.host import CollectFacts
 from hbcore.api.requests.registry import decode_request
+from hbcore.api.requests.roll import DescribeRoll, PreviewRoll, RollOptions, RollPlan, RollReport, RollTurn
+from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.changes import QueryParams
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
@@ -70,9 +72,25 @@ class DiagnosedCluster(JitteringCluster):
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         assert isinstance(params, QueryParams)
         status = self.current_status
-        assert decode_request(bytes(params.request), QueryRequest) == CollectFacts()
+        request = decode_request(bytes(params.request), QueryRequest)
+        if isinstance(request, DescribeRoll):
+            return RollReport()
+        if isinstance(request, PreviewRoll):
+            return _build_roll_plan(status, request.options)
+        assert request == CollectFacts()
         units = [ServiceFact(group.name, "", f"{group.name}.service", True, False) for group in status.groups]
         return NodeFacts(node=status.node, uname=status.node, config_dir="/etc/ha.d", services=units)
+
+
+def _build_roll_plan(status: ClusterStatus, options: RollOptions) -> RollPlan:
+    """Return a plan in which each node's groups move to the node before it."""
+    names = [node.name for node in status.nodes]
+    turns = []
+    for index, node in enumerate(names):
+        groups = (group.name for group in status.groups if group.node == node)
+        moves = [PlannedEffect(kind="move", subject=group, node=node, to=names[index - 1]) for group in groups]
+        turns.append(RollTurn(node=node, moves=moves))
+    return RollPlan(cluster=status.cluster, options=options, turns=turns)
 
 
 def build_logs_status() -> ClusterStatus:

@@ -7,8 +7,8 @@ with connections to all three nodes of a cluster with eight groups. Key latency,
 receiving the repainted cursor row, is measured with one connection to a cluster of 32 nodes and 2,000 resources. Keys
 are sent at random times, so that some coincide with a status update.
 
-The doctor and report pages are opened in a cluster with 50 groups, for which they list 50 errors and 500 outages. The
-time is that until the page's title is painted. Their idle cost is compared with that of the overview.
+The doctor, report and roll pages are opened in a cluster with 50 groups, for which they list 50 errors, 500 outages and
+50 moves. The time is that until the page's title is painted. Their idle cost is compared with that of the overview.
 
 The log page is opened in a cluster of 50 groups, until it shows a cause that lies in the middle of a file of 1 GB. That
 file is read as on a real node. The idle cost is measured with the page open, and after it has been closed.
@@ -48,10 +48,16 @@ TARGETS = {  # label and limit
     "memory": ("32 nodes: memory (RSS), MB", 90.0),
     "doctor_ms": ("50 groups: open doctor, slowest, ms", 200.0),
     "report_ms": ("50 groups: open report, slowest, ms", 200.0),
+    "roll_ms": ("50 groups: open roll, slowest, ms", 200.0),
     "doctor_cpu": ("50 groups: idle CPU, doctor / overview", 1.1),
     "report_cpu": ("50 groups: idle CPU, report / overview", 1.1),
+    "roll_cpu": ("50 groups: idle CPU, roll / overview", 1.1),
 }
-PAGES = {"doctor": ("E", b"Doctor", b"50 errors"), "report": ("%", b"Report", b"500 outages")}  # key, title, result
+PAGES = {  # key, title and result
+    "doctor": ("E", b"Doctor", b"50 errors"),
+    "report": ("%", b"Report", b"500 outages"),
+    "roll": ("U", b"Plan of a roll", b"and back"),
+}
 
 
 def read_cpu_ms(pid: int) -> float:
