@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from hbcore.api.file_lock import is_locked
 from hbcore.api.schema.status import RollStatus
-from hbcore.host.storage import atomic_file
 from hbcore.paths import get_runtime_dir
 
 
@@ -24,17 +23,13 @@ def get_worker_lock_path() -> Path:
     return Path(f"{get_runtime_dir()}-roll.lock")
 
 
-def _get_status_path() -> Path:
+def get_status_path() -> Path:
     return Path(f"{get_runtime_dir()}-roll.json")
-
-
-def write_roll_status(status: RollStatus) -> None:
-    atomic_file.write_bytes(_get_status_path(), msgspec.json.encode(status))
 
 
 def read_roll_status() -> RollStatus | None:
     """Return this node's part in the latest roll since it has booted; None if there is none, or only root knows."""
-    with contextlib.suppress(OSError, *atomic_file.DECODE_ERRORS):
-        status = msgspec.json.decode(_get_status_path().read_bytes(), type=RollStatus)
+    with contextlib.suppress(OSError, msgspec.MsgspecError):
+        status = msgspec.json.decode(get_status_path().read_bytes(), type=RollStatus)
         return replace(status, is_active=status.state == "running" and is_locked(get_worker_lock_path()))
     return None

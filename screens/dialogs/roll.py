@@ -22,7 +22,8 @@ from screens.dialogs.form import FieldError, FormDialog
 FIELDS = (
     FormField("command", "Command",
               example="apt-get update && apt-get -y -o DPkg::Options::=--force-confold upgrade",
-              help="Runs with /bin/sh on each node, as root and without input. Leave it empty only to reboot."),
+              help="Runs with /bin/sh on each node, as root and without input. Leave it empty only to reboot. "
+                   "On Debian: apt-get update && apt-get -y -o DPkg::Options::=--force-confold upgrade"),
     FormField("reboot", "Reboot", "after the command", kind="toggle", default=ON),
     FormField("stop-manual", "Manual groups", "stop them while their node has its turn", kind="toggle",
               help="A group with manual failover never leaves its node. It is down until that node is back."),

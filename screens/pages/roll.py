@@ -35,6 +35,7 @@ class RollPage(TableDetailView):
 
     DEFAULT_CSS = "RollPage > #roll-summary { height: auto; padding: 0 1; }"
     FILTERABLE = False
+    EXPLAINS_INCIDENTS = True
     POLL_INTERVAL_S = 0.5
     ACTIONS = (
         UiAction("roll.start", "enter,U", "Start", lambda app: app.get_view(RollPage).open_dialog("start"),

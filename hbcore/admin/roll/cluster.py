@@ -6,6 +6,7 @@ import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
 
+from msgspec import convert, to_builtins
 from msgspec.structs import replace
 
 from hbcore.admin.roll import planning, readiness
@@ -94,13 +95,17 @@ def build_pin(group: str, node: str, status: ClusterStatus) -> Setting:
     return Setting(node, reason=REASON, score=MAX_SCORE if status.is_pacemaker else 0, promoted=is_clone)
 
 
+def get_earlier_pin(origin: GroupOrigin) -> Setting:
+    return convert(origin.pin, Setting)
+
+
 def list_origins(standby: ActionPlan, status: ClusterStatus) -> dict[str, GroupOrigin]:
     """Return where the groups run that a standby would move."""
     changes = decode_record(standby.undo_id).changes if standby.undo_id else ()
     held = {change.subject for change in changes if change.kind is SettingKind.LOCATION and change.before.held}
-    pins = {change.subject: change.before for change in changes if change.kind is SettingKind.PIN}
+    pins = {change.subject: to_builtins(change.before) for change in changes if change.kind is SettingKind.PIN}
     return {
-        move.subject: GroupOrigin(node=move.node, is_held=move.subject in held, pin=pins.get(move.subject, Setting()))
+        move.subject: GroupOrigin(node=move.node, is_held=move.subject in held, pin=tuple(pins.get(move.subject, ())))
         for move in planning.list_moves(standby, status)
         if move.node and move.node != move.to
     }

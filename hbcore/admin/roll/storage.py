@@ -16,7 +16,7 @@ import msgspec
 
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.roll import RollLogEntry, RollRecord
-from hbcore.api.roll_status import write_roll_status
+from hbcore.api.roll_status import get_status_path
 from hbcore.api.schema.base import Message
 from hbcore.host.storage import atomic_file
 from hbcore.model.stored_format import Migrations, keep
@@ -55,9 +55,9 @@ def read_record() -> RollRecord | None:
 
 
 def write_record(record: RollRecord) -> None:
-    """Store the record. Space is reserved, because an upgrade that fills the disk must still be able to fail."""
+    """Store and publish the record. Space is reserved, so that an upgrade that fills the disk can still fail."""
     atomic_file.write(_get_path("json"), FORMAT, record, reserve=True)
-    write_roll_status(record.to_status())
+    atomic_file.write_bytes(get_status_path(), msgspec.json.encode(record.to_status()))
 
 
 def clear_log() -> None:

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from hbcore import set_process_name
 from hbcore.admin.roll import host, planning, readiness, signals, storage, user_command
-from hbcore.admin.roll.cluster import LocalCluster, build_pin, list_origins, list_returns
+from hbcore.admin.roll.cluster import LocalCluster, build_pin, get_earlier_pin, list_origins, list_returns
 from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.roll import RollRecord, TurnState
@@ -350,12 +350,14 @@ class RollWorker:
             group = change.subject
             node = self.state.pinned.get(group, change.after.value)
             self._update_state(pinned={**self.state.pinned, group: node})
-            await self.cluster.replace_pin(group, self.state.origins[group].pin, build_pin(group, node, status))
+            earlier = get_earlier_pin(self.state.origins[group])
+            await self.cluster.replace_pin(group, earlier, build_pin(group, node, status))
 
     async def _restore_pins(self) -> None:
         status = await self.cluster.get_status()
         for group, node in self.state.pinned.items():
-            await self.cluster.replace_pin(group, build_pin(group, node, status), self.state.origins[group].pin)
+            earlier = get_earlier_pin(self.state.origins[group])
+            await self.cluster.replace_pin(group, build_pin(group, node, status), earlier)
         self._update_state(pinned={})
 
     async def _end_standby(self) -> None:

@@ -19,7 +19,6 @@ from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.changes import JobId
 from hbcore.api.schema.status import RollStatus, RollStep
 from hbcore.messages.time_format import format_duration_option
-from hbcore.model.undo import Setting
 from hbcore.redact import redact_by_context
 
 MAX_COMMAND_BYTES = 16 << 10
@@ -118,12 +117,12 @@ class GroupOrigin(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         node: The node on which it ran, or was promoted.
         is_held: Its automatic failback was suspended there.
-        pin: Its pin at that time, as in an undo record.
+        pin: Its pin at that time, as the fields of a setting in an undo record; empty for none.
     """
 
     node: str
     is_held: bool = False
-    pin: Setting = Setting()
+    pin: tuple[str | int | bool, ...] = ()
 
 
 class TurnState(ApiStruct, frozen=True, kw_only=True):
