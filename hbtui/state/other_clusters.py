@@ -25,14 +25,19 @@ _Identity = tuple[str, str, frozenset[tuple[str, int]]]
 
 
 class _Verdict(Struct, frozen=True):
-    """A cluster's health, and which cluster has answered; None if none has."""
+    """A cluster's health, and which cluster has answered; None if that is not known."""
 
     state: str
     identity: _Identity | None = None
 
 
-def _identify(status: ClusterStatus) -> _Identity:
-    """Two sites may have the same names throughout, but their daemons have not started in the same seconds."""
+def _identify(status: ClusterStatus) -> _Identity | None:
+    """Two sites may have the same names throughout, but their daemons have not started in the same seconds.
+
+    Pacemaker reports no incarnations, so its clusters cannot be told apart, and none is taken for the displayed one.
+    """
+    if not any(node.incarnation for node in status.nodes):
+        return None
     return status.cluster, status.label, frozenset((node.name, node.incarnation) for node in status.nodes)
 
 
@@ -66,7 +71,7 @@ class OtherClusters:
         if not self._verdicts:
             return []
         status = self._model.live_source.status
-        displayed = _identify(status) if status is not None else ()  # it may be saved under other targets
+        displayed = (status and _identify(status)) or ()  # it may be saved under other targets
         return [
             (name, state)
             for state in ("critical", "warning", "unknown")
@@ -78,24 +83,31 @@ class OtherClusters:
         await asyncio.sleep(START_DELAY_S)
         candidates = list(targets)
         while candidates:
+            fallback = _Verdict("unknown")
             for target in list(candidates):
                 try:
-                    await self._poll(targets, target)
+                    fallback = await self._poll(targets, target)
                 except ControlError as error:
                     if error.code in MANUAL_RETRY_CODES:
                         candidates.remove(target)
                     # Until another node has answered, the last verdict may be wrong.
                     if targets in self._verdicts:
-                        self._record(targets, _Verdict("unknown"))
-            self._record(targets, _Verdict("unknown"))
+                        self._record(targets, fallback)
+            self._record(targets, fallback)
             await asyncio.sleep(RETRY_INTERVAL_S)
 
-    async def _poll(self, targets: Targets, target: str) -> None:
-        """Record the health that one node reports, until ControlError says that it no longer answers."""
+    async def _poll(self, targets: Targets, target: str) -> _Verdict:
+        """Record the health that one node reports, until ControlError says that it no longer answers.
+
+        A node without quorum cannot know whether the others serve. Its verdict is returned, so that they are asked.
+        """
         async with connect(target, tool=TOOL_NAME, role="viewer") as client:
             while True:
                 status = await client.get_full_status()
-                self._record(targets, _Verdict(evaluate_health(status).state, _identify(status)))
+                verdict = _Verdict(evaluate_health(status).state, _identify(status))
+                self._record(targets, verdict)
+                if not status.quorum.quorate:
+                    return verdict
                 await asyncio.sleep(POLL_INTERVAL_S)
 
     def _record(self, targets: Targets, verdict: _Verdict) -> None:
