@@ -360,22 +360,28 @@ class AppModel(Struct):
         return None
 
     def select_target(self, command: Action | ChangeRequest) -> str:
-        """Return the connection to send a command through: the displayed one, unless the command fences that node.
+        """Return the connection to send a command through: the displayed one, unless that node cannot execute it.
 
-        No node fences itself, so another server is chosen, if possible one with quorum. If none is connected, the
-        result is the displayed connection nevertheless, whose node then refuses.
+        No node fences itself, and a witness neither fences nor changes the configuration. Another server is then
+        chosen, if possible one with quorum. If none is connected, the result is the displayed connection nevertheless,
+        whose node then refuses.
         """
         displayed = self.live_source
-        if not isinstance(command, Action) or command.verb != "fence" or displayed.status is None:
+        victim = None
+        if isinstance(command, Action):
+            victim = command.node
+            # A confirmation needs no fence device, so a witness takes it too.
+            if command.verb != "fence" or (command.confirm_off and displayed.node != victim):
+                return displayed.target
+        nodes = displayed.status.nodes if displayed.status is not None else ()
+        servers = {node.name for node in nodes if node.name != victim and not node.witness}
+        if displayed.node in servers:
             return displayed.target
-        fencers = {node.name for node in displayed.status.nodes if node.name != command.node and not node.witness}
-        if displayed.node in fencers or (command.confirm_off and displayed.node != command.node):
-            return displayed.target  # a confirmation needs no fence device, so a witness takes it too
         now = self.clock()
         candidates = [
             source
             for source in self.store.sources.values()
-            if source.node in fencers and source.role != "viewer" and source.is_current(now)
+            if source.node in servers and source.role != "viewer" and source.is_current(now)
         ]
         return min(candidates, key=lambda source: (not source.is_quorate, source.interval_s), default=displayed).target
 

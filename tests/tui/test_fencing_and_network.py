@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.requests.config import RollBack
 from hbcore.api.requests.fence import FenceCheck, FenceDeviceInfo, FencingInfo
 from hbcore.api.requests.link import RemoveLink
 from hbcore.api.schema.actions import Action
@@ -79,6 +80,18 @@ def test_further_device_starts_without_secrets_and_what_identifies_the_node(
     agent = AgentDetails(name="fence_x", kind="stonith", path="", summary="", description=[], parameters=parameters)
     copied = copy_shared_values(replace(DEVICE, params=shared | own), agent)
     assert copied == {f"param:{name}": value for name, value in shared.items()}
+
+
+def test_changes_go_through_a_server_while_a_witness_is_displayed() -> None:
+    base = healthy_status()
+    nodes = [*base.nodes, replace(base.nodes[1], name="witness", witness=True)]
+    model = AppModel(clock=lambda: 100.0)
+    for name in ("witness", NODE2):
+        source = model.store.add_source(name)
+        source.phase, source.discovered, source.role = "live", name != "witness", "admin"
+        model.store.publish(name, replace(base, node=name, nodes=nodes), 100.0)
+    assert model.select_target(Action(verb="standby", node=NODE1)) == "witness"
+    assert model.select_target(RollBack(version=1)) == NODE2
 
 
 def test_displayed_node_is_fenced_through_another_server_with_quorum_and_a_current_status() -> None:
