@@ -18,7 +18,6 @@ from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui import settings
 from hbtui.views.formatting import split_names
 from hbtui.widgets.form import FormField
 from hbtui.widgets.form_fields import validate_ip_address
@@ -184,9 +183,5 @@ class CreateClusterFlow(ProvisionFlow):
 
     def finish(self) -> None:
         targets = [select_local_daemon(target) for target in self.build_options().servers]
-        name = self.hosts.form.values["name"]
-        if settings.load(settings.default_path()).clusters.get(name, targets) == targets:
-            remember_cluster(self.app, name, targets)
-        else:  # `hbctl --host NAME` must not lead to another cluster all of a sudden
-            self.app.notify(format_message("tui-create-not-saved", name=name), severity="warning")
+        remember_cluster(self.app, self.hosts.form.values["name"], targets)
         self.app.switch_cluster(targets, then="" if self._is_resumed else "group.add")

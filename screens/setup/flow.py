@@ -57,8 +57,11 @@ def build_host_values(key: str, targets: Sequence[str]) -> dict[str, str]:
 
 
 def remember_cluster(app: BaseApp, name: str, targets: Sequence[str]) -> None:
-    """Save a cluster in the settings file, unless `name` is empty."""
-    if name:
+    """Save a cluster in the settings file, unless `name` is empty or belongs to a cluster with other nodes."""
+    saved = settings.load(settings.default_path()).clusters.get(name)
+    if saved and set(saved).isdisjoint(targets):  # `hbctl --host NAME` must not suddenly lead to another cluster
+        app.notify(format_message("tui-create-not-saved", name=name), severity="warning")
+    elif name:
         try:
             settings.save(settings.default_path(), ["cluster", name], targets)
         except OSError as error:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from hbcore.config.load import load_config
 from hbtui import settings
+from screens.setup.flow import remember_cluster
 from tests.support.tui.first_run import nowhere
 from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
@@ -27,6 +29,14 @@ def test_welcome_screen_connects_to_a_typed_target_and_remembers_it(nowhere: Pat
         tmux.press("Down", "Down", *"shop", "Enter")
         tmux.shows("Overview", "2/2")
     assert settings.load(settings.default_path()).clusters == {"shop": [str(socket)]}
+
+
+def test_name_of_another_saved_cluster_is_not_taken(nowhere: Path) -> None:
+    app = Mock()
+    for targets in (["a", "b"], ["b", "c"], ["d"]):
+        remember_cluster(app, "shop", targets)
+    assert settings.load(settings.default_path()).clusters == {"shop": ["b", "c"]}
+    assert app.notify.call_count == 1
 
 
 def test_welcome_screen_closes_when_a_local_daemon_appears(nowhere: Path) -> None:
