@@ -119,8 +119,9 @@ async def _check_health(invocation: Invocation, client: ApiClient) -> NagiosResu
 async def _wait_until_ok(invocation: Invocation, timeout_s: float) -> NagiosResult | None:
     """Follow the node's status, and return the first result that is OK, or None at the timeout.
 
-    The node may be booting, so a lost connection is reopened. The full check asks every node. It runs only when the
-    node's own status has no problem left, or other problems than before, since the merged view may explain them.
+    The node may be booting, so a lost connection is reopened. The merged view is fetched only when the node's own
+    status has no problem left, or other problems than before, since that view may explain them. The full check logs in
+    to every node, and a refused login must not be repeated for minutes, so it only confirms a view that is OK.
 
     Raises:
         ControlError: Waiting cannot help, as with a refused login.
@@ -152,7 +153,9 @@ async def _wait_until_ok(invocation: Invocation, timeout_s: float) -> NagiosResu
                 if problems and problems == previous:
                     continue
                 with contextlib.suppress(ControlError):  # the session reports a lost connection
-                    if (result := await _check_health(invocation, session.client)).state == OK:
+                    status = await session.client.get_full_status()
+                    result = build_result(status, await fetch_incidents(session.client, status), None)
+                    if result.state == OK and (result := await _check_health(invocation, session.client)).state == OK:
                         return result
                     previous = problems
                     report_progress(result.text)
