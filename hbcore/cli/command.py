@@ -17,7 +17,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import os
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -69,6 +69,7 @@ class Invocation:
         config: The configuration directory that was named, or None for the default.
         timeout_s: How long to wait for a command's effect, or None for the command's default.
         is_routine: Skip the ordinary questions, as --yes does, but give no consent; see `hbcore.cli.consent`.
+        saved_targets: If --host has named a saved cluster, all of its nodes. `host` or `socket` is then the chosen one.
     """
 
     tool: str = "hbctl"
@@ -86,6 +87,7 @@ class Invocation:
     local: bool = False
     others_stopped: bool = False
     is_routine: bool = False
+    saved_targets: Sequence[ConnectionTarget] = ()
 
     @property
     def can_ask(self) -> bool:
@@ -330,7 +332,9 @@ def _resolve_saved_cluster(invocation: Invocation, params: Mapping[str, object])
         return
     if invocation.local or invocation.config or saved_cluster.needs_one_node(invocation.command, params):
         raise click.UsageError(format_message("saved-cluster-needs-node", name=name, targets=", ".join(texts)))
-    index = invocation.run_until_interrupted(saved_cluster.choose_target(targets, invocation.tool))
+    victim = str(params["node"]) if invocation.command == "node fence" else ""
+    index = invocation.run_until_interrupted(saved_cluster.choose_target(targets, invocation.tool, victim))
+    invocation.saved_targets = targets
     text = texts[index] or None
     invocation.host, invocation.socket = (None, text) if targets[index].is_local else (text, None)
 

@@ -34,11 +34,13 @@ NODE_COMMANDS = {
     "cluster stop": "all_nodes",
     "cluster force-quorum": "",
     "config apply": "directory",
+    "config diff": "version",
     "config discard": "",
     "config copy": "",
     "lb setup-real-server": "",
     "drbd promote": "",
     "drbd fence-peer": "",
+    "system firewall": "",
     "system install service": "",
     "system install compat": "",
     "system install monitoring": "",
@@ -52,7 +54,7 @@ class _Rank(IntEnum):
     """How useful a node is for a command."""
 
     SILENT = 0
-    REACHED = 1  # its hbcored is stopped, or the login needs the user
+    REACHED = 1  # its hbcored is stopped, the login needs the user, or it is to be fenced
     RUNNING = 2
     QUORATE = 3
 
@@ -70,10 +72,11 @@ def needs_one_node(command: str, params: Mapping[str, object]) -> bool:
     return command in NODE_COMMANDS and not params.get(NODE_COMMANDS[command])
 
 
-async def choose_target(targets: Sequence[ConnectionTarget], tool: str) -> int:
+async def choose_target(targets: Sequence[ConnectionTarget], tool: str, victim: str = "") -> int:
     """Return the index of the first target to answer with quorum, or else of the first of the most useful ones.
 
-    If no node answers, that is the first one. The command then fails on it, and reports that in its own way.
+    If no node answers, that is the first one. The command then fails on it, and reports that in its own way. `victim`
+    is the node that the command fences, which no node does to itself.
     """
     if len(targets) == 1:
         return 0
@@ -85,8 +88,12 @@ async def choose_target(targets: Sequence[ConnectionTarget], tool: str) -> int:
             status = await query_node(lambda client: client.get_status(), targets[index], tool=tool, role="viewer")
         except ControlError as error:
             ranks[index] = _Rank.REACHED if error.code in ("no-daemon", *MANUAL_RETRY_CODES) else _Rank.SILENT
-        else:  # a witness cannot change the configuration
-            is_witness = any(node.witness and node.name == status.node for node in status.nodes)
+            return
+        # A witness cannot change the configuration.
+        is_witness = any(node.witness and node.name == status.node for node in status.nodes)
+        if victim.lower().partition(".")[0] == status.node.lower().partition(".")[0]:
+            ranks[index] = _Rank.REACHED
+        else:
             ranks[index] = _Rank.QUORATE if status.quorum.quorate and not is_witness else _Rank.RUNNING
 
     probes = [asyncio.create_task(probe(index)) for index in range(len(targets))]

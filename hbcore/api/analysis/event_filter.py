@@ -55,8 +55,8 @@ def filter_events(events: Iterable[ClusterEvent], status: ClusterStatus, params:
 class BookkeepingFilter:
     """Recognizes the events that only repeat what others say. It must see all events, in chronological order.
 
-    They stay in the log, because the analysis of outages needs them. Each is left out only if the event that it repeats
-    has been seen, so a node that returns after a fault, or restarts within the deadtime, is always listed.
+    They stay in the log, because the analysis of outages needs them. An event about a peer is left out only if the one
+    that it repeats has been seen, so a node that returns after a fault, or restarts within the deadtime, is listed.
     """
 
     def __init__(self) -> None:

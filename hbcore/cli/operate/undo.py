@@ -41,7 +41,8 @@ def _offer_last_command(invocation: Invocation) -> str:
     last = load_last_command()
     if last is None:
         raise ControlError("undo-nothing")
-    if last.destination != format_destination(invocation.target, invocation.config):
+    targets = (invocation.target, *invocation.saved_targets)
+    if all(last.destination != format_destination(target, invocation.config) for target in targets):
         undo_command = f"{format_undo_command()} {last.destination}".strip()
         raise ControlError("undo-elsewhere", command=last.command, undo=undo_command)
     if not _is_same_cluster(invocation, last):

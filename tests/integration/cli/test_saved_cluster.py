@@ -7,6 +7,7 @@ import json
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -48,6 +49,18 @@ def test_command_goes_to_a_node_that_has_quorum(servers: list[ServerThread]) -> 
     assert hbctl("standby", "node2", "--host", "shop", "--yes", "--no-wait").returncode == 0
     assert [len(server.cluster.actions) for server in servers] == [0, 1]
     assert [item.value for item in find_candidates("[USER@]HOST|CLUSTER", "sh", is_local=True)] == ["shop"]
+
+
+@pytest.mark.parametrize(("victim", "asked"), [("node2", [1, 0]), ("Node1", [0, 1])])
+def test_node_is_not_asked_to_fence_itself(
+    servers: list[ServerThread], monkeypatch: pytest.MonkeyPatch, victim: str, asked: list[int]
+) -> None:
+    planners = [AsyncMock(wraps=server.cluster.plan_action) for server in servers]
+    for server, planner, node in zip(servers, planners, sample_status().nodes, strict=True):
+        server.cluster.current_status = replace(sample_status(), node=node.name)
+        monkeypatch.setattr(server.cluster, "plan_action", planner)
+    hbctl("--host", "shop", "node", "fence", victim, "--dry-run")
+    assert [planner.call_count for planner in planners] == asked
 
 
 @pytest.mark.parametrize("command", ["standby", "cluster stop", "cluster force-quorum", "config set name x --local"])
