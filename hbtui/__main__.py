@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import gc
 import logging
 import os
 import shutil
@@ -155,6 +156,7 @@ def _check_terminal() -> str:
 
 
 def _run_tui(args: argparse.Namespace, raw_args: Sequence[str], targets: list[str]) -> int:
+    gc.disable()  # imports create little garbage, and collecting during them delays the first screen
     from hbtui.views.glyphs import select_glyphs
 
     glyphs = select_glyphs("ascii" if args.ascii else "auto", sys.stdout.encoding)
@@ -165,6 +167,8 @@ def _run_tui(args: argparse.Namespace, raw_args: Sequence[str], targets: list[st
     from hbtui.terminal import hangup, job_control
     from screens.app import run
 
+    gc.freeze()
+    gc.enable()
     hangup.start_watcher(sys.stdout.fileno())
     try:
         role: Role | None = "viewer" if args.viewer else None

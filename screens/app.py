@@ -146,6 +146,7 @@ class HbApp(BaseApp):
         self._history_lock = asyncio.Lock()
         self._repaint_pending = False
         self._painted_at = 0.0
+        self._has_shown_status = False
         self._displayed_data: object = None
         self._has_new_data = False  # since the nodes' statuses were last compared
         self._recheck_pending = False
@@ -291,7 +292,10 @@ class HbApp(BaseApp):
 
     def schedule_repaint(self) -> None:
         """Repaint within `FRAME_INTERVAL_S`, unless a repaint is already scheduled."""
-        if not self._repaint_pending:
+        if not self._has_shown_status and self.model.status is not None:
+            self._has_shown_status = True
+            self.call_later(self.repaint)  # the user is waiting for the first screen
+        elif not self._repaint_pending:
             self._repaint_pending = True
             self.set_timer(FRAME_INTERVAL_S, self.repaint)
 
