@@ -285,6 +285,8 @@ def check_alert_targets(targets: Sequence[AlertTarget], config_dir: Path) -> tup
     """Return warnings about unusable targets, without sending anything."""
     problems: list[Problem] = []
     for target in expand_targets(targets, config_dir):
+        if parse_webhook(target.to) is not None:  # usable whether or not apprise knows the service, so it is not loaded
+            continue
         findings = ProblemReport(target.location.file)
         try:
             parse_destination(target)
