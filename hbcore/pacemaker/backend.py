@@ -88,6 +88,7 @@ CLUSTER_LOST_AFTER_S = 5.0  # without a response
 WATCH_RESTART_DELAY_S = 2.0
 MAX_SUBMITTED_ACTIONS = 1000
 
+CONTROLLER_POLL_S = 0.04  # while the transition that follows a patch may be about to end
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
 REACTION_TIME_S = 3.0  # a cleanup or a transient attribute reaches the CIB only after its tool has returned
 AGENT_TIMEOUT_S = 25.0  # below hbcore.api.client.connection.CONFIG_TIMEOUT_S
@@ -117,6 +118,11 @@ class SubmittedAction(Struct, frozen=True):
     process: subprocess.Popen[bytes] | None = None
     command: str = ""
 
+    @property
+    def is_patch(self) -> bool:
+        """True if the action only changed the CIB. The scheduler then knows all that remains to be done."""
+        return not self.command
+
 
 class PacemakerBackend:
     """The API backend for a Pacemaker cluster.
@@ -139,6 +145,7 @@ class PacemakerBackend:
         self._changed = asyncio.Event()
         self._epoch: str | None = None  # the CIB's configuration version
         self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
+        self._capture_started_s = time.monotonic()  # when the latest capture began
         self._next_fence_poll_s = 0.0
         self._unlisted_nodes: list[str] = []  # `stonith_admin --list` found no fence device for them
         self._service_alarms: Sequence[Alarm] = ()
@@ -154,8 +161,13 @@ class PacemakerBackend:
         Raises:
             ControlError: The cluster state cannot be read, or one of Pacemaker's daemons does not respond.
         """
-        state = await snapshot.capture()
-        await snapshot.probe_daemons()
+        probe = asyncio.create_task(snapshot.probe_daemons())
+        try:
+            state = await snapshot.capture()  # its error says more than that of the probe
+            await probe
+        finally:
+            probe.cancel()
+            await asyncio.gather(probe, return_exceptions=True)
         return cls(state, event_log, history_store)
 
     @property
@@ -342,9 +354,11 @@ class PacemakerBackend:
             )
         action = submitted.goal.action
         deadline = time.monotonic() + timeout_s
-        idle_polls = 0
+        idle_polls, is_first = 0, True
         # An idle poll is confirmed even after the deadline. Otherwise, waits shorter than a poll would never succeed.
         while time.monotonic() <= deadline or 0 < idle_polls < IDLE_POLLS_TO_SETTLE:
+            await self._await_next_poll(submitted, is_first=is_first)
+            is_first = False
             # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
             idle_polls = 0 if await self._poll_busy(submitted) else idle_polls + 1
             elapsed_s = time.monotonic() - submitted.started_s
@@ -353,7 +367,8 @@ class PacemakerBackend:
             )
             if idle_polls >= IDLE_POLLS_TO_SETTLE and (not failures or elapsed_s >= REACTION_TIME_S):
                 break
-            await asyncio.sleep(POLL_INTERVAL_S)
+            if idle_polls and not failures and submitted.is_patch and await snapshot.is_controller_idle(self._snapshot):
+                break  # the DC has confirmed that this is no pause within a transition
         else:
             elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
             return SettleResult(done=False, ok=False, messages=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
@@ -367,6 +382,20 @@ class PacemakerBackend:
                 messages += await pins.finish_moves(submitted.goal.moves or [action], self._observation)
             await self.refresh()
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
+
+    async def _await_next_poll(self, submitted: SubmittedAction, *, is_first: bool) -> None:
+        """Wait for POLL_INTERVAL_S or, soon after a patch, only until the DC has finished its transition.
+
+        Polling the whole state more often would not help, because the polls take the CPU from the transition.
+        """
+        now_s = time.monotonic()
+        if submitted.is_patch and now_s - submitted.started_s < FAST_POLL_WINDOW_S:
+            while time.monotonic() < now_s + POLL_INTERVAL_S:
+                await asyncio.sleep(CONTROLLER_POLL_S)
+                if await snapshot.is_controller_idle(self._snapshot):
+                    return
+        elif not is_first:
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:
         """Refresh the status and return whether the action is still in progress.
@@ -432,7 +461,7 @@ class PacemakerBackend:
                     fast_poll_until_s = time.monotonic() + FAST_POLL_WINDOW_S
                 try:
                     if time.monotonic() < fast_poll_until_s or self._status.pending:
-                        await self.refresh()
+                        await self._refresh_in_turn()
                     elif time.monotonic() > next_link_poll_s:
                         next_link_poll_s = time.monotonic() + LINK_POLL_INTERVAL_S
                         await self._poll_links_and_fencing()
@@ -448,6 +477,16 @@ class PacemakerBackend:
                 server.changes.announce()
         finally:
             watcher.cancel()
+
+    async def _refresh_in_turn(self) -> None:
+        """Refresh the status, but no sooner than POLL_INTERVAL_S after the last capture began.
+
+        A request captures the state too. If one does so meanwhile, its snapshot is recent enough.
+        """
+        requested_s = time.monotonic()
+        await asyncio.sleep(self._capture_started_s + POLL_INTERVAL_S - requested_s)
+        if self._capture_started_s < requested_s:
+            await self.refresh()
 
     async def _run_crm_mon(self) -> None:
         """Keep crm_mon running in the background, because its output signals that the cluster has changed.
@@ -503,7 +542,7 @@ class PacemakerBackend:
 
         Of two concurrent refreshes, the one that started later wins, whichever finishes first.
         """
-        started_s = time.monotonic()
+        started_s = self._capture_started_s = time.monotonic()
         state = await snapshot.capture()
         if started_s >= self._snapshot_started_s:
             self._snapshot_started_s = started_s

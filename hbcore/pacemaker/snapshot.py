@@ -6,6 +6,7 @@ A snapshot always has the output of both crm_mon and cibadmin; if either fails, 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import grp
 import os
 import re
@@ -23,6 +24,7 @@ from hbcore.redact import KNOWN_SECRETS, find_secrets
 LOCAL_HOSTNAME_KEY = "this machine"  # added to Corosync's keys to identify this node, since only root can read those
 LINK_STATE_KEY = re.compile(r"stats\.knet\.node(?P<node>\d+)\.(?P<link>\w+)\.connected")  # cmap_keys(7)
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
+CONTROLLER_TIMEOUT_S = 0.4  # crmadmin would wait 30 s for a DC that has been lost
 
 
 class PacemakerSnapshot(Struct, frozen=True):
@@ -124,6 +126,22 @@ async def probe_daemons() -> bool:
         tools.run("crm_node", "--quorum"),
     )
     return not any(result.exit_code for result in results)
+
+
+async def is_controller_idle(state: PacemakerSnapshot) -> bool:
+    """True if the DC of `state` says that it is neither planning nor executing a transition.
+
+    This costs a tenth of `capture`. A DC that is gone or does not answer in time is not idle.
+    """
+    dc = state.mon.find("summary/current_dc[@name]")
+    if dc is None:
+        return False
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(CONTROLLER_TIMEOUT_S):
+            result = await tools.run("crmadmin", f"--status={dc.get('name')}", "--output-as=xml")
+            answer = tools.parse_xml(result.stdout)
+            return answer is not None and answer.find("crmd[@state='S_IDLE']") is not None
+    return False
 
 
 async def fetch_link_stats() -> dict[str, str]:
