@@ -37,6 +37,8 @@ _EXIT_NAGIOS_UNKNOWN = 3
 _GC_THRESHOLD = 100_000  # new objects between collections
 # The package scripts run these on Pacemaker hosts too, and must learn that there is no hbcored.
 _DAEMON_COMMANDS = ("cluster stop", "system reload")
+_LONG_COMMANDS = ("cluster", "node", "system", *tree.HIDDEN)
+_LONG_OPTIONS = ("--watch", "-w", "--follow", "-f", "--listen")
 
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
@@ -90,6 +92,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl", *, is_routine: 
     if argv is None:  # in a process of its own, collections would mostly scan the imported modules
         gc.set_threshold(_GC_THRESHOLD)
         atexit.register(gc.freeze)
+        _defer_imports(sys.argv[1:])
     arguments = list(sys.argv[1:] if argv is None else argv)
     i18n.set_language({} if "--json" in arguments else os.environ)  # programs that read JSON expect English
     if isinstance(sys.stdout, io.TextIOWrapper):
@@ -113,6 +116,22 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl", *, is_routine: 
         _discard_stdout()
         sys.stderr.write(f"{tool}: {format_message('output-failed', error=error.strerror)}\n")
         return EXIT_FAILURE
+
+
+def _defer_imports(arguments: list[str]) -> None:
+    """Load each of hbcore's remaining modules only when it is used (PEP 810), unless the command may run for long.
+
+    Importing takes most of a short command's time. A long one may outlast an upgrade, after which it would combine its
+    modules with newer ones. Libraries may rely on the side effects of their imports, so those are not deferred.
+    """
+    path, _ = tree.split_command(arguments)
+    is_long = path.startswith(_LONG_COMMANDS) or any(word.startswith(_LONG_OPTIONS) for word in arguments)
+    if sys.version_info >= (3, 15) and path in tree.COMMANDS and not is_long:
+        # The filter also cancels the standard library's own lazy imports. The slow ones are asyncio's, and _colorize.
+        import asyncio  # noqa: F401
+
+        sys.set_lazy_imports_filter(lambda importer, name, _: importer.startswith("hbcore.") or name == "_colorize")
+        sys.set_lazy_imports("all")
 
 
 def _run_command(invocation: Invocation, arguments: list[str]) -> int:
