@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 from msgspec.structs import replace
 
 from hbcore.admin import dispatch
-from hbcore.admin.dispatch import AdminContext, ProgressCallback
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.admin.jobs import start_job
 from hbcore.api.client.changes import apply_and_follow, build_apply_params, generate_job_id
 from hbcore.api.client.connection import ApiClient, connect
@@ -24,7 +24,8 @@ from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.paths import get_config_dir, get_runtime_dir
 
-LOCAL_POLL_INTERVAL_S = 0.02
+LOCAL_POLL_INTERVAL_S = 0.01
+MAX_PLAN_AGE_S = 0.1  # enough to print the preview, unless the output is blocked
 IDLE_CHECK_S = 1.0  # a connection that was unused for this long is tested before the next request
 
 T = TypeVar("T")
@@ -53,16 +54,32 @@ ChannelFactory = Callable[[str], contextlib.AbstractContextManager[AdminChannel]
 
 
 class LocalChannel:
-    """A channel that handles requests on this host, with the privileges of this process."""
+    """A channel that handles requests on this host, with the privileges of this process.
 
-    def __init__(self, context: AdminContext) -> None:
+    A change is normally planned twice, because the cluster may have changed while the operator read the preview. If
+    `is_unattended`, nobody reads it, and the first plan is as current as a second one would be when it is complete.
+    """
+
+    def __init__(self, context: AdminContext, *, is_unattended: bool = False) -> None:
         self._context = context
+        self._is_unattended = is_unattended
+        self._previewed: tuple[ChangeRequest, ChangePlan | None, float] | None = None  # with its monotonic time
 
     def query(self, request: QueryRequest[T]) -> T:
         return dispatch.run_query(request, self._context)
 
     def preview(self, request: ChangeRequest) -> DraftResult:
-        return dispatch.preview_change(request, self._context)
+        preview, plan = dispatch.preview_with_plan(request, self._context)
+        self._previewed = (request, plan, time.monotonic()) if self._is_unattended else None
+        return preview
+
+    def _take_plan(self, request: ChangeRequest, context: AdminContext) -> ChangePlan | None:
+        """Return the plan of the last preview, if it is the one that this request would get now."""
+        if self._previewed is None:
+            return None
+        (previewed, plan, planned_s), self._previewed = self._previewed, None
+        is_current = time.monotonic() - planned_s < MAX_PLAN_AGE_S
+        return plan if is_current and (previewed, self._context) == (request, context) else None
 
     def apply(
         self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
@@ -74,7 +91,7 @@ class LocalChannel:
         job_id = generate_job_id()
         offset = 0
         with _report_interruption(on_progress):
-            start_job(job_id, request, context, base)
+            start_job(job_id, request, context, base, self._take_plan(request, context))
             while True:
                 status = logs.read(job_id, offset)
                 offset += len(status.progress)
@@ -169,6 +186,7 @@ def open_channel(
     local_only: bool = False,
     host_key_prompt: HostKeyPrompt | None = None,
     command: str = "",
+    is_unattended: bool = False,
 ) -> Iterator[AdminChannel]:
     """Yield a channel to a host. An SSH target, like this host, needs no running daemon.
 
@@ -178,6 +196,7 @@ def open_channel(
         local_only: As in `AdminContext`.
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
         command: An hbctl command that the host's backend must have, if any.
+        is_unattended: See `LocalChannel`.
 
     Raises:
         ControlError: The connection failed or was refused.
@@ -186,7 +205,7 @@ def open_channel(
         context = dispatch.build_context(config_dir, local_only=local_only)
         if command:
             require_command(command, context.engine)
-        yield LocalChannel(context)
+        yield LocalChannel(context, is_unattended=is_unattended)
         return
     with contextlib.closing(RemoteChannel(target, config_dir or "", local_only, host_key_prompt)) as channel:
         client = channel.open()

@@ -15,6 +15,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
+from hbcore.admin import local_daemon
 from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 from hbcore.api.command_support import HBCORED, PACEMAKER, require_command
 from hbcore.api.errors import ControlError
@@ -35,6 +36,12 @@ from hbcore.paths import get_config_dir, get_state_dir, is_present
 
 T = TypeVar("T")
 ProgressCallback = Callable[[Message], object]
+# The modules of `hbcore.api.requests` whose changes every node validates.
+_REPLICATED = (
+    "alert", "config", "config_files", "constraint", "fence", "group", "health_check", "link", "load_balancer", "nodes",
+    "resource", "risk",
+)  # fmt: skip
+START_HELPERS_TIMEOUT_S = 0.25  # waiting longer would cost more than it saves
 
 
 class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -168,15 +175,33 @@ def run_query(request: QueryRequest[T], context: AdminContext) -> T:
 
 def preview_change(request: ChangeRequest, context: AdminContext) -> DraftResult:
     """Return what a change would do, or why it is refused. Nothing is modified."""
+    return preview_with_plan(request, context)[0]
+
+
+def preview_with_plan(request: ChangeRequest, context: AdminContext) -> tuple[DraftResult, ChangePlan | None]:
+    """Return the result of `preview_change`, and the plan for `apply_change` unless planning has failed."""
     try:
-        preview = _plan(request, context).preview
-        return msgspec.structs.replace(preview, cluster=preview.cluster or context.read_cluster_name())
+        plan = _plan(request, context)
+        return msgspec.structs.replace(plan.preview, cluster=plan.preview.cluster or context.read_cluster_name()), plan
     except ControlError as error:
-        return DraftResult(command=request.format_command(), refusal=error.message)
+        return DraftResult(command=request.format_command(), refusal=error.message), None
+
+
+def _start_helpers(request: ChangeRequest, context: AdminContext) -> None:
+    """Have all nodes load the code that validates a change, while this process loads the code that plans it."""
+    if context.is_pacemaker or context.local_only or _get_topic(request) not in _REPLICATED:
+        return
+    with contextlib.suppress(ControlError, OSError):  # a node otherwise starts its helper at the first call
+        if context.config_dir.resolve() == get_config_dir().resolve():
+            local_daemon.call(lambda client: client.expect_change(on_peers=True), timeout_s=START_HELPERS_TIMEOUT_S)
 
 
 def apply_change(
-    request: ChangeRequest, context: AdminContext, base: str, on_progress: ProgressCallback
+    request: ChangeRequest,
+    context: AdminContext,
+    base: str,
+    on_progress: ProgressCallback,
+    plan: ChangePlan | None = None,
 ) -> ApplyResult:
     """Plan a change again and apply it. The result has a `refusal` if that fails.
 
@@ -185,9 +210,10 @@ def apply_change(
         context: Where to apply it.
         base: The `DraftResult.base` of the preview that the user confirmed. The change is refused if it is outdated.
         on_progress: Called before each step that may take long.
+        plan: The plan of that preview, if it was made just now. Planning again would then only repeat it.
     """
     try:
-        plan = _plan(request, msgspec.structs.replace(context, is_confirmed=True))
+        plan = plan or _plan(request, msgspec.structs.replace(context, is_confirmed=True))
         if plan.preview.refusal is not None:
             return ApplyResult(refusal=plan.preview.refusal)
         if plan.preview.has_errors:
@@ -205,6 +231,7 @@ def apply_change(
 
 
 def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
+    _start_helpers(request, context)
     request = _load_handler(request)
     context = msgspec.structs.replace(context, command=request.format_command(), reason=sanitize_reason(context.reason))
     with _convert_os_errors():
@@ -235,6 +262,11 @@ def _convert_os_errors() -> Iterator[None]:
         raise ControlError(error.code, **error.details) from None
 
 
+def _get_topic(request: AdminRequest) -> str:
+    """Return the name of a request's module, which is also that of its handler's."""
+    return type(request).__module__.rpartition(".")[2]
+
+
 RequestT = TypeVar("RequestT", bound=AdminRequest)
 
 
@@ -243,7 +275,7 @@ def _load_handler(request: RequestT) -> RequestT:
 
     Decoding enforces the limits in the field types, which constructing a request in this process does not.
     """
-    importlib.import_module(f"hbcore.admin.handlers.{type(request).__module__.rpartition('.')[2]}")
+    importlib.import_module(f"hbcore.admin.handlers.{_get_topic(request)}")
     try:
         return decode(msgspec.json.encode(request), type(request))
     except MalformedMessageError as error:

@@ -13,7 +13,7 @@ from graphlib import CycleError, TopologicalSorter
 
 from hbcore.admin import local_daemon
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
-from hbcore.api.client.public import ApiClient
+from hbcore.api.client.connection import ApiClient
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import ApplyResult, DraftResult

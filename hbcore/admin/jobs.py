@@ -15,7 +15,7 @@ from pathlib import Path
 
 from hbcore import set_process_name
 from hbcore.admin import dispatch
-from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.job_log import JobLogs, JobLogWriter
 from hbcore.api.requests.base import ChangeRequest
@@ -26,7 +26,9 @@ from hbcore.redact import redact_secrets
 JOB_TIMEOUT_S = 7200  # frees the slot of a job that hangs; longer than the longest --timeout and the steps around it
 
 
-def start_job(job_id: str, request: ChangeRequest, context: AdminContext, base: str) -> None:
+def start_job(
+    job_id: str, request: ChangeRequest, context: AdminContext, base: str, plan: ChangePlan | None = None
+) -> None:
     """Start `dispatch.apply_change` as a job, unless a job with this ID has been started before.
 
     Raises:
@@ -41,7 +43,7 @@ def start_job(job_id: str, request: ChangeRequest, context: AdminContext, base: 
                     os.setsid()
                     if os.fork() == 0:  # init adopts this process, so the caller need not reap it
                         _detach(log.fd)
-                        log.add_result(_apply(request, context, base, log))
+                        log.add_result(_apply(request, context, base, plan, log))
                 finally:
                     os._exit(0)
             os.waitpid(child, 0)
@@ -66,9 +68,11 @@ def _detach(log_fd: int) -> None:
     set_process_name("hbcore-job")
 
 
-def _apply(request: ChangeRequest, context: AdminContext, base: str, log: JobLogWriter) -> ApplyResult:
+def _apply(
+    request: ChangeRequest, context: AdminContext, base: str, plan: ChangePlan | None, log: JobLogWriter
+) -> ApplyResult:
     try:
-        return dispatch.apply_change(request, context, base, log.add_progress)
+        return dispatch.apply_change(request, context, base, log.add_progress, plan)
     except Exception as error:  # the job has no stderr for a traceback
         frame = traceback.extract_tb(error.__traceback__)[-1]
         text = redact_secrets(f"{type(error).__name__}: {error} ({Path(frame.filename).name}:{frame.lineno})")

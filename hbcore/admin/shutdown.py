@@ -15,7 +15,8 @@ import msgspec
 from hbcore.admin import local_daemon, service
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
-from hbcore.api.client.public import ApiClient, ConnectionTarget, connect
+from hbcore.api.client.connection import ApiClient, connect
+from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.base import Message

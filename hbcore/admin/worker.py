@@ -17,8 +17,7 @@ import msgspec
 from hbcore.admin.change import commit_checks, ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import unicast
-from hbcore.api.client.public import ControlError
-from hbcore.api.errors import describe_write_error, make_message
+from hbcore.api.errors import ControlError, describe_write_error, make_message
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,

@@ -57,6 +57,7 @@ from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
     ConfigVersionsParams,
+    ExpectChangeParams,
     ForecastParams,
     InstallConfigParams,
     InstallConfigResult,
@@ -112,6 +113,7 @@ METHODS: dict[str, MethodSpec] = {
     # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(ConfigVersionsParams, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
+    "expect-change": MethodSpec(ExpectChangeParams, EmptyPayload, "admin", is_config=True),
     "validate-config": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
     "forecast-config": MethodSpec(ForecastParams, list[PlannedEffect], "admin", is_config=True),
     "install-config": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),

@@ -50,7 +50,7 @@ def run_change(invocation: Invocation, request: ChangeRequest) -> int:
     Raises:
         ControlError: The change was refused or declined, or failed before anything was changed.
     """
-    with invocation.open_channel() as channel:
+    with invocation.open_channel(is_unattended=not invocation.can_ask) as channel:
         return review_and_apply(invocation, channel, request)
 
 

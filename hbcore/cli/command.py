@@ -170,10 +170,12 @@ class Invocation:
         except asyncio.CancelledError:
             raise KeyboardInterrupt from None
 
-    def open_channel(self, host: str | None = None) -> AbstractContextManager[AdminChannel]:
+    def open_channel(
+        self, host: str | None = None, *, is_unattended: bool = False
+    ) -> AbstractContextManager[AdminChannel]:
         """Open a channel for administrative requests to the target, or over SSH to `host` if it is given.
 
-        A `host` that names no user is reached as the user in --host.
+        A `host` that names no user is reached as the user in --host. See `LocalChannel` for `is_unattended`.
         """
         from hbcore.admin.channel import open_channel
         from hbcore.cli.prompts import get_host_key_prompt
@@ -185,6 +187,7 @@ class Invocation:
             config_dir=None if host else self.config,
             local_only=self.local,
             command="" if host else self.command,
+            is_unattended=is_unattended,
             host_key_prompt=get_host_key_prompt(),
         )
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import ip_address
 
 import msgspec
 
@@ -90,13 +91,13 @@ def plan_file_change(
         plan = add_adoption(plan, context, draft).add_findings(findings).add_hazard(hazards.find_hazard(draft))
         return check_trial.add_trials(plan, draft) if try_checks else plan
 
-    draft = prepare(after, ha_cf)
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
-        probe = pool.submit(_check_new_addresses, draft, context)
-        draft = draft.add_forecast()
+        probe = pool.submit(_probe_added_addresses, before, after, context)
+        draft = prepare(after, ha_cf).add_forecast()
         draft = msgspec.structs.replace(draft, undo_record=draft.record_changes())
         preview = two_versions.extend_preview(build_preview(draft, context), draft)
-    used_addresses = probe.result()
+    new_ips = set() if draft.has_errors else {ip_address(address.ip) for address in draft.new_addresses}
+    used_addresses = [finding for finding in probe.result() if ip_address(finding.values[0]) in new_ips]
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
     if timing is None:
         return complete(ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress)))
@@ -115,10 +116,13 @@ def plan_file_change(
     return complete(plan)
 
 
-def _check_new_addresses(draft: Changeset, context: AdminContext) -> list[ConfigFinding]:
-    if context.is_confirmed or draft.has_errors or not (addresses := draft.new_addresses):
+def _probe_added_addresses(before: FileContents, after: FileContents, context: AdminContext) -> list[ConfigFinding]:
+    """Return a warning for each added address that is in use. This precedes validation, so the cluster may have it."""
+    if context.is_confirmed or context.local_only or (config := parse_valid(after)) is None or not config.trusts_arp:
         return []
-    if not parse_draft(draft.after).trusts_arp:
+    known = parse_draft(before).virtual_ips
+    addresses = [item for group in config.groups for item in group.addresses if item.ip not in known]
+    if not addresses or changeset.find_daemon(context.config_dir) is None:
         return []
     from hbcore.admin.check.addresses import find_used_addresses  # slow to load
 

@@ -6,7 +6,9 @@ import asyncio
 import signal
 import time
 
-from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.client.connection import connect
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message

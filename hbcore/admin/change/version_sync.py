@@ -15,14 +15,15 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.change import commit_checks, ha_cf_change, identities, shared_secrets
+from hbcore.admin.change import commit_checks, ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import list_refusals
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
-from hbcore.api.client.public import ConnectionTarget, ControlError, connect
-from hbcore.api.errors import describe_write_error, make_message
+from hbcore.api.client.connection import connect
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError, describe_write_error, make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, NodeChange
 from hbcore.config.load import load_config, parse_draft
@@ -257,6 +258,8 @@ def _commit_prepared(store: VersionStore, head: StoredVersion, step: SyncStep) -
 
 def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) -> None:
     """Commit a version whose contents are those of the committed version or of the edited files."""
+    from hbcore.admin.change import identities  # loads much of the engine, which a helper otherwise does not need
+
     files = store.read_files()
     ha_cf = _choose_ha_cf(store, files["ha.cf"])
     files["ha.cf"] = ha_cf.data

@@ -23,7 +23,7 @@ from hbcore.admin.check.report import check_directory
 from hbcore.admin.doctor.owners import scan_mounts
 from hbcore.agents.lookup import AgentPaths, map_units, may_have_other_starter
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.client.public import ControlError
+from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import (
     MAX_ITEMS,
     MAX_TEXT_CHARS,

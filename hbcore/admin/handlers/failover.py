@@ -29,7 +29,7 @@ from hbcore.admin.dispatch import (
     run_query,
 )
 from hbcore.admin.name_matching import resolve_cluster_group
-from hbcore.api.client.public import ApiClient, query_node
+from hbcore.api.client.connection import ApiClient, query_node
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.failover import MAX_ENDPOINTS, ListEndpoints, ProbeEndpoints, RunFailoverTest, TcpEndpoint

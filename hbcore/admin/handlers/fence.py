@@ -27,7 +27,7 @@ from hbcore.admin.dispatch import (
 )
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
-from hbcore.api.client.public import query_node
+from hbcore.api.client.connection import query_node
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.fence import (
     AddFenceDevice,

@@ -26,7 +26,7 @@ from hbcore.admin.inventory import list_services
 from hbcore.admin.keepalived.importer import KeepalivedFile, read_node
 from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, is_local_user
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
-from hbcore.api.client.public import ApiClient
+from hbcore.api.client.connection import ApiClient
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import MountFact, NodeFacts
 from hbcore.api.requests.host import CollectFacts

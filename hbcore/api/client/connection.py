@@ -80,6 +80,7 @@ from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
     ConfigVersionsParams,
+    ExpectChangeParams,
     ForecastParams,
     HaCfChange,
     InstallConfigParams,
@@ -297,6 +298,10 @@ class ApiClient:
         """Return one configuration version, including its file contents unless they are withheld from a witness."""
         params = ConfigVersionParams(id=version_id, for_witness=self.hello.role != "admin")
         return await self._call("version", params, ConfigVersionInfo, CONFIG_TIMEOUT_S)
+
+    async def expect_change(self, *, on_peers: bool = False) -> None:
+        """Have the node get ready to validate a change. 1.0.0 refuses this with the code "no-such-method"."""
+        await self._call("expect-change", ExpectChangeParams(on_peers=on_peers), EmptyPayload)
 
     async def validate_config(
         self, files: FileContents, nodes: NodeChange | None = None, ha_cf: HaCfChange | None = None

@@ -297,6 +297,13 @@ async def _add_split_brain_alarms(
     waiting = {"", *(node.name for node in status.nodes if node.name != status.node)}
     views_by_node: dict[str, NodeView] = {}
 
+    have_all_answered = asyncio.Event()
+
+    def stop_waiting_for(node: str) -> None:
+        if waiting == {node}:
+            have_all_answered.set()
+        waiting.discard(node)
+
     async def follow(node: str) -> None:
         with contextlib.suppress(ControlError):
             route = resolve_node_target(node, target)
@@ -306,15 +313,17 @@ async def _add_split_brain_alarms(
                     if isinstance(update, StatusUpdate):
                         views_by_node[node] = build_node_view(update.status, update.received_at)
                     if isinstance(update, StatusUpdate | Disconnected):
-                        waiting.discard(node)
-        waiting.discard(node)
+                        stop_waiting_for(node)
+        stop_waiting_for(node)
 
     tasks = [asyncio.create_task(follow(node)) for node in waiting]
     started_at = time.monotonic()
     contradictions: tuple[Contradiction, ...] = ()
     try:
         while True:
-            await asyncio.sleep(COMPARE_INTERVAL_S)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(have_all_answered.wait(), COMPARE_INTERVAL_S)
+            have_all_answered.clear()
             now, views = time.monotonic(), list(views_by_node.values())
             contradictions = find_contradictions(views, contradictions, now)
             if now - started_at > (COMPARE_TIMEOUT_S if contradictions else REPLY_TIMEOUT_S) or (

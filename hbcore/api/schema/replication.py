@@ -151,6 +151,12 @@ class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
     ha_cf: HaCfChange | None = None
 
 
+class ExpectChangeParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "expect-change", which starts a node's helper process. With `on_peers`, the peers start theirs."""
+
+    on_peers: bool = False
+
+
 class ForecastParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "forecast-config", which returns the stops, moves and starts that new groups would cause.
 

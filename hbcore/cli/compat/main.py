@@ -86,7 +86,7 @@ def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby:
 def _query_status(tool: str) -> ClusterStatus | None:
     """Return the local status, or None if no daemon answers; the hbctl command that follows reports that."""
     from hbcore.admin import local_daemon
-    from hbcore.api.client.public import ControlError
+    from hbcore.api.errors import ControlError
 
     try:
         return local_daemon.get_status(tool=tool)

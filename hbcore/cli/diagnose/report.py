@@ -20,8 +20,8 @@ from hbcore.api.analysis.outages import (
     Outage,
     format_downtime,
 )
+from hbcore.api.client.connection import ApiClient
 from hbcore.api.client.history import ClusterHistory, HistoryCoverage
-from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.client.report import (
     Report,
     build_report,
@@ -30,6 +30,7 @@ from hbcore.api.client.report import (
     format_no_outages,
     list_totals,
 )
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema.status import ClusterStatus

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view, find_acknowledgment
+from hbcore.api.analysis.split_brain_advice import find_acknowledgment
+from hbcore.api.client.connection import ApiClient
+from hbcore.api.client.peer_sessions import fetch_cluster_view
+from hbcore.api.errors import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.status import Alarm
 from hbcore.cli.command import Invocation, argument, command, confirmation_options, option

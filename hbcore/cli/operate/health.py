@@ -19,17 +19,11 @@ from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
-from hbcore.api.client.public import (
-    INCONCLUSIVE_ERRORS,
-    ApiClient,
-    ClientSession,
-    ControlError,
-    Disconnected,
-    Incident,
-    StatusUpdate,
-    fetch_cluster_view,
-    fetch_incidents,
-)
+from hbcore.api.analysis.incidents import Incident
+from hbcore.api.client.connection import ApiClient, StatusUpdate
+from hbcore.api.client.peer_sessions import fetch_cluster_view, fetch_incidents
+from hbcore.api.client.session import ClientSession, Disconnected
+from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import MAX_TIMEOUT_S, DurationType, Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES

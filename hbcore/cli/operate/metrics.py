@@ -19,7 +19,9 @@ import click
 
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
-from hbcore.api.client.public import ApiClient, ControlError, parse_target, query_node
+from hbcore.api.client.connection import ApiClient, query_node
+from hbcore.api.client.target import parse_target
+from hbcore.api.errors import ControlError
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import Invocation, command, option

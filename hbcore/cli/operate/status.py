@@ -227,7 +227,8 @@ async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
         ControlError: The connection failed before the first status arrived, or cannot be retried.
     """
     from hbcore.api.analysis.event_filter import filter_events
-    from hbcore.api.client.public import ClientSession, Connected, Disconnected, EventUpdate, StatusUpdate
+    from hbcore.api.client.connection import EventUpdate, StatusUpdate
+    from hbcore.api.client.session import ClientSession, Connected, Disconnected
     from hbcore.cli.prompts import get_host_key_prompt
 
     session = ClientSession(

@@ -46,7 +46,7 @@ from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message, 
 from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
-from hbcore.api.schema.replication import ForecastParams
+from hbcore.api.schema.replication import ExpectChangeParams, ForecastParams
 from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
@@ -437,10 +437,14 @@ class DaemonBackend:
         return msgspec.convert({"result": result.value if result else "pending"}, ExclusionAnswer)
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
+        if isinstance(params, ExpectChangeParams):
+            if params.on_peers:
+                await self._peers.expect_change()
+            self._config_worker.expect_change()
+            return EmptyPayload()
         if isinstance(params, ForecastParams):
             if params.admit_only:
                 return self._forecast_config(params, ())
-            self._config_worker.expect_change()
             return self._forecast_config(params, await self._fetch_held_groups(is_failback_new=False))
         if isinstance(params, RecoveryEventParams):
             self._log_recovery(params)

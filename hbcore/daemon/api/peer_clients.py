@@ -20,16 +20,10 @@ import msgspec
 from hbcore import python_argv
 from hbcore.api.analysis.clocks import CLOCK_CODES
 from hbcore.api.analysis.cluster_view import PeerStatus
-from hbcore.api.client.public import (
-    ApiClient,
-    ClientSession,
-    Connected,
-    ConnectionTarget,
-    ControlError,
-    Disconnected,
-    EventUpdate,
-)
-from hbcore.api.errors import make_message
+from hbcore.api.client.connection import ApiClient, EventUpdate
+from hbcore.api.client.session import ClientSession, Connected, Disconnected
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.agents import JournalExcerpt, JournalParams, OperationOutput, OutputParams
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams
@@ -51,6 +45,7 @@ RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
 STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
+EXPECT_TIMEOUT_S = 0.05  # the request takes effect whether or not its answer is awaited
 CLOCK_INTERVAL_S = 1.0  # the shortest time between two comparisons of the clocks
 JOURNAL_TIMEOUT_S = 12.0  # longer than the peer waits for systemctl and two calls of journalctl
 STATUS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
@@ -199,6 +194,16 @@ class PeerClients:
             return [PeerStatus(status, time.time())]
 
         return await self._query_all(request, nodes)
+
+    async def expect_change(self) -> None:
+        """Have the connected peers start their helper processes."""
+
+        async def request(client: ApiClient) -> list[None]:
+            async with asyncio.timeout(EXPECT_TIMEOUT_S):
+                await client.expect_change()
+            return []
+
+        await self._query_all(request)
 
     async def _query_all(
         self, request: Callable[[ApiClient], Awaitable[list[T]]], nodes: Container[str] | None = None

@@ -13,7 +13,9 @@ import time
 from collections.abc import Callable, Container
 from pathlib import Path
 
-from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.client.connection import connect
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.host import clock

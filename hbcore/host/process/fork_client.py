@@ -64,12 +64,11 @@ class ForkClient:
                     raise
 
     def prepare(self, module: str) -> None:
-        """If no server runs, start one and have it import a helper that will be called soon. Errors are ignored."""
-        if self._control is None:
-            with contextlib.suppress(OSError):
-                parent_sock, child_sock = socket.socketpair()
-                with parent_sock, child_sock:  # a helper that gets no request exits
-                    self._send(msgspec.msgpack.encode(HelperCall([module], {})), child_sock)
+        """Start a server unless one runs, and have it import a helper that will be called soon. Errors are ignored."""
+        with contextlib.suppress(OSError):
+            parent_sock, child_sock = socket.socketpair()
+            with parent_sock, child_sock:  # a helper that gets no request exits
+                self._send(msgspec.msgpack.encode(HelperCall([module], {})), child_sock)
 
     def close(self) -> None:
         """Have the server exit. Calls that it has been sent are still answered."""
