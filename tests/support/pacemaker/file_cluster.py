@@ -162,7 +162,7 @@ class FileCluster(CibFile):
         words = shlex.split(line)
         command = tree.load_command(path := " ".join(words[:2]))
         invocation = Invocation(yes=True)
-        invocation.open_channel = lambda host=None: contextlib.nullcontext(self)  # type: ignore[method-assign]
+        invocation.open_channel = lambda *_, **__: contextlib.nullcontext(self)  # type: ignore[method-assign]
         with command.make_context(path, words[2:], obj=invocation) as context:
             return int(command.invoke(context))
 
