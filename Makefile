@@ -97,7 +97,7 @@ differential: ## compare the engine with Pacemaker's scheduler in 2,000 generate
 	@scripts/setup test-system
 	@$(BIN)/python -m tests.tools.differential $(ARGS)
 
-bench: ## compare with keepalived and Pacemaker; writes a page to build/measurements (root, on an idle machine; 14 min; resumes)
+bench: ## compare with keepalived and Pacemaker; writes a page to build/measurements (root, on an idle machine; resumes)
 	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 

@@ -38,7 +38,7 @@ PIP = (str(VENV / "bin/python"), "-m", "pip", "--disable-pip-version-check", "--
 PIP_INSTALL = (*PIP, "install", "--progress-bar=off", "--no-deps")
 # uv does not read pip's configuration. With any of these settings, pip installs the packages itself.
 PIP_ONLY_SETTINGS = frozenset({"no-index", "no-binary", "proxy", "client-cert", "trusted-host"})
-BENCH_PACKAGES = ("pcs",)  # listed under test-all, so that CI, which sets up test-system, does not install them
+BENCH_PACKAGES = ("pcs", "crmsh")  # listed under test-all, so that CI, which sets up test-system, does not install them
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
 POLICY_BACKUP_PATH = POLICY_PATH.with_name("policy-rc.d.before-hbtui")

@@ -4,7 +4,8 @@ A complete run writes measurements.md and its plot to build/measurements/COMMIT.
 once on a new cluster. If it fails again, the page says so, the others still run, and the exit status is 1. After that
 or an interruption, the same command measures only what is missing.
 
-The exit status is also 1 if hbtui's virtual IP failover misses its target (`MAX_FAILOVER_RATIO`).
+The exit status is also 1 if hbtui's virtual IP failover misses its target (`MAX_FAILOVER_RATIO`). The targets of the
+commands are only marked on the page, because some are below what an interpreter can reach.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from contextlib import ExitStack, redirect_stdout
 from msgspec import json
 
 from tests.support.cluster.harness import LabError
-from tests.tools.bench import page, plot, scenarios
+from tests.tools.bench import interfaces, page, plot, scenarios
 from tests.tools.bench.pair import MeasurementError, print_progress, require_program
 from tests.tools.bench.results import BenchResults, Measurement, load_results
 from tests.tools.bench.setups import MAX_FAILOVER_RATIO, SETUPS, Setup
@@ -32,6 +33,7 @@ from tests.tools.digest import describe_machine, get_results_directory
 PLAN = [
     *((setup, scenario) for setup in SETUPS for scenario in scenarios.CLUSTER_SCENARIOS),
     *((setup, scenarios.MANY_ADDRESS_SCENARIO) for setup in scenarios.MANY_ADDRESS_PROGRAMS),
+    *interfaces.SCENARIOS,
 ]
 ATTEMPTS = 2
 VERSION_COMMANDS = {"keepalived": "keepalived -v", "Pacemaker": "pacemakerd --version", "Corosync": "corosync -v"}
@@ -63,6 +65,9 @@ class ScenarioRunner(ExitStack):
         if scenario == scenarios.MANY_ADDRESS_SCENARIO:
             self._remove_cluster()
             return scenarios.measure_many_addresses(setup)
+        if (setup, scenario) in interfaces.SCENARIOS:
+            self._remove_cluster()
+            return interfaces.SCENARIOS[setup, scenario]()
         if self._cluster is None or self._cluster.setup != setup:
             self._remove_cluster()
             self._cluster = self.enter_context(scenarios.SetupCluster(setup))

@@ -92,16 +92,17 @@ def measure_command(cluster: Cluster, *argv: str) -> Cost:
     return cost
 
 
+def is_healthy(cluster: Cluster, group_count: int) -> bool:
+    status = cluster.status("node1", timeout=20)
+    is_online = all(node["state"] == "online" and not node.get("unverified") for node in status["nodes"])
+    return is_online and [group["state"] for group in status["groups"]] == ["started"] * group_count
+
+
 @contextlib.contextmanager
 def run_demo(node_count: int) -> Iterator[Cluster]:
-    def is_healthy() -> bool:
-        status = cluster.status("node1")
-        is_online = all(node["state"] == "online" and not node.get("unverified") for node in status["nodes"])
-        return is_online and [group["state"] for group in status["groups"]] == ["started"] * GROUP_COUNT
-
     with Cluster(demo=True, nodes=[f"node{number + 1}" for number in range(node_count)]) as cluster:
         cluster.start()
-        until(is_healthy, 120, 0.5)
+        until(lambda: is_healthy(cluster, GROUP_COUNT), 120, 0.5)
         yield cluster
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from hbcore import __version__
-from tests.tools.bench import scenarios
+from tests.tools.bench import delay_line, interfaces, scenarios
 from tests.tools.bench.results import BenchResults
-from tests.tools.bench.setups import HBTUI, SETUPS, Setup
+from tests.tools.bench.setups import DEFAULT_PACEMAKER, EQUAL_RATES, HBTUI, SETUPS, Setup
 
 PAGE, PLOT = "measurements.md", "measurements.svg"
 MIN_ADVANTAGE = 0.1  # a smaller difference between medians does not count as a loss
@@ -83,6 +83,8 @@ any amount. Of the idle figures, those of the active node are compared.
 
 {failover}
 
+At equal heartbeat rates, hbtui's virtual IP failover takes {equal_rates}.
+
 - **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
   The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
 - **The database** has failed over when it writes on the other node. It needs no recovery, and the lab's fence device
@@ -111,6 +113,20 @@ The figures cover all processes of the cluster manager, including its monitors, 
 CPU is a share of one core, in steps of {cpu_step:.2f} %. Memory is PSS, which divides shared pages among both nodes and
 the lab, so a node on its own machine uses more.
 
+## Commands and the TUI
+
+{interfaces}
+
+Times are milliseconds, the median of {interface_runs} runs. A change lasts until its effect, and is the first for a
+minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip of
+{round_trip_ms:g} ms.
+
+The three nodes run the demo. The nine have 50 groups, 500 addresses, 30 days of history and `profile: vm`. All nodes
+share the machine's cores. Pacemaker has three nodes, without hbtui's service. Its own tools are `crm`, `crm_verify` and
+`crm_resource`.
+
+{targets}
+
 ## Method
 
 The nodes are network namespaces on one machine, joined by a bridge. Each setup has one virtual IP. hbtui and Pacemaker
@@ -120,8 +136,7 @@ also run a test database with its own address, monitor it every 10 s, and have a
 hbtui is configured by the README's `hbctl cluster setup` command, with the lab's web server in place of Apache. The
 database and the fence devices are added to the files that it writes. The 500 virtual IPs have their own configuration.
 
-The tuned setups are examples, not limits: keepalived accepts an `advert_int` down to 0.01 s. With so few samples,
-the figures show typical values, not the worst case.
+The tuned setups are examples, not limits. With so few samples, the figures show typical values, not the worst case.
 """
 
 
@@ -173,6 +188,45 @@ def _render_losses(results: BenchResults, ours: Setup) -> str:
     return render_table(["Figure", ours.name, "Better"], rows) if rows else f"No setup was better than {ours.name}."
 
 
+def _describe_equal_rates(results: BenchResults) -> str:
+    texts = []
+    for ours, theirs in EQUAL_RATES:
+        own, reference = (results.median(setup, ADDRESS_FAILOVER.key) for setup in (ours, theirs))
+        ratio = f"{own / reference:.1f}" if own and reference else "–"
+        texts.append(f"{ratio} times keepalived's time at {ours.heartbeat_s:g} s")
+    return ", and ".join(texts)
+
+
+def _get_cell(results: BenchResults, column: str, row: str) -> float | None:
+    key = interfaces.format_key(column, row)
+    return results.median(HBTUI, key) or results.median(DEFAULT_PACEMAKER, key)
+
+
+def _format_row_title(row: str) -> str:
+    return row if row.startswith("TUI") else f"`{row}`"
+
+
+def _render_interfaces(results: BenchResults) -> str:
+    cells = (key.partition(": ") for measurement in results.measurements for key in measurement.samples)
+    rows = []
+    for row in dict.fromkeys(row for column, _, row in cells if column in interfaces.COLUMNS):
+        values = (_get_cell(results, column, row) for column in interfaces.COLUMNS)
+        rows.append([_format_row_title(row), *(f"{value:.0f}" if value else "" for value in values)])
+    return render_table(["Interface", *interfaces.COLUMNS], rows)
+
+
+def _render_targets(results: BenchResults) -> str:
+    rows = []
+    for (column, row), reference, limit in interfaces.TARGETS:
+        if (value := _get_cell(results, column, row)) and (reference_value := _get_cell(results, *reference)):
+            ratio = value / reference_value
+            compared = _format_row_title(reference[1])
+            compared = f"Pacemaker's own {compared}" if reference[0] == interfaces.PEER else compared
+            outcome = f"{ratio:.2f}" if ratio <= limit else f"**{ratio:.2f}, missed**"
+            rows.append([f"{column}: {_format_row_title(row)}", compared, f"{round(limit, 2):g}", outcome])
+    return render_table(["Figure", "Relative to", "Target", "Ratio"], rows)
+
+
 def _describe_conditions(results: BenchResults) -> Iterator[str]:
     measurements = results.measurements
     loads = [m.load for m in measurements]
@@ -195,6 +249,11 @@ def render_page(results: BenchResults) -> str:
         advantage=MIN_ADVANTAGE,
         losses="\n\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
         failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),
+        equal_rates=_describe_equal_rates(results),
+        interfaces=_render_interfaces(results),
+        interface_runs=interfaces.RUNS,
+        round_trip_ms=1000 * delay_line.ROUND_TRIP_S,
+        targets=_render_targets(results),
         power_losses=scenarios.POWER_LOSSES,
         switchovers=scenarios.SWITCHOVERS,
         many_runs=scenarios.MANY_ADDRESS_RUNS,

@@ -33,6 +33,7 @@ class Setup(ABC):
         timers: The timers in Markdown, for the page.
         heartbeat_s: The interval over which faults are spread, because their effect depends on the last heartbeat.
         tuning: The configuration text that makes the setup faster; "" for the defaults.
+        variant: What the name of a setup with `tuning` adds to the product.
     """
 
     product: ClassVar[str]
@@ -42,10 +43,11 @@ class Setup(ABC):
     timers: str
     heartbeat_s: float
     tuning: str = ""
+    variant: str = "tuned"
 
     @property
     def name(self) -> str:
-        return f"{self.product}, tuned" if self.tuning else self.product
+        return f"{self.product}, {self.variant}" if self.tuning else self.product
 
     @abstractmethod
     def render_files(self) -> dict[str, str]:
@@ -227,17 +229,25 @@ TUNED_KEEPALIVED = Keepalived(
     0.1,
     "version 3\n  advert_int 0.1\n  higher_prio_send_advert",
 )
+FAST_KEEPALIVED = Keepalived(
+    "The same with `advert_int 0.02`", 0.02, TUNED_KEEPALIVED.tuning.replace("0.1", "0.02"), "fast"
+)
+TUNED_HBTUI = Hbtui(
+    "`profile: fast` (heartbeat 0.02 s, deadtime 0.1 s), `grace: 500ms`", 0.02, "profile: fast\ntiming: {grace: 500ms}"
+)
+# An idle Corosync holds the token for about a fifth of its timeout.
+DEFAULT_PACEMAKER = Pacemaker("Corosync's token 3 s, over knet", 0.6)
+EQUAL_RATES = (
+    (HBTUI, TUNED_KEEPALIVED),
+    (TUNED_HBTUI, FAST_KEEPALIVED),
+)  # pairs with the same heartbeat rate
 SETUPS: tuple[Setup, ...] = (
     HBTUI,
-    Hbtui(
-        "`profile: fast` (heartbeat 0.02 s, deadtime 0.1 s), `grace: 500ms`",
-        0.02,
-        "profile: fast\ntiming: {grace: 500ms}",
-    ),
+    TUNED_HBTUI,
     DEFAULT_KEEPALIVED,
     TUNED_KEEPALIVED,
-    # An idle Corosync holds the token for about a fifth of its timeout.
-    Pacemaker("Corosync's token 3 s, over knet", 0.6),
+    FAST_KEEPALIVED,
+    DEFAULT_PACEMAKER,
     # Over knet, so short a token changes the membership without any fault.
     Pacemaker("`token: 300`, `transport: udpu`", 0.06, "token: 300\n  transport: udpu"),
 )
