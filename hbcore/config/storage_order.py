@@ -113,9 +113,9 @@ def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
 def _check_late_providers(group: GroupDef, report: ProblemReport) -> None:
     """Refuse an iSCSI session or a volume group that follows the storage on it, whose start would fail."""
     resources = () if group.accepts_late_mount else group.resources
+    last_storage = max((index for index, resource in enumerate(resources) if resource.is_storage), default=-1)
     for index, provider in enumerate(resources):
-        is_used = any(resource.is_storage for resource in resources[index + 1 :])
-        if waiting := find_waiting_storage(resources[:index], provider, is_used=is_used):
+        if waiting := find_waiting_storage(resources[:index], provider, is_used=index < last_storage):
             report.refuse(group.location.line, "disk-provider-late", storage=waiting.name, resource=provider.name)
 
 

@@ -6,6 +6,7 @@ because hbcored keeps watching for it.
 
 from __future__ import annotations
 
+import functools
 import os
 import stat
 from collections.abc import Sequence
@@ -54,6 +55,9 @@ class _NetworkChecker:
         self._config = config
         self._host = host
         self._proc = proc
+        # Hundreds of addresses may share an interface, and reading its sysctls for each took half of a validation.
+        self._read_arp_ignore = functools.cache(lambda device: procfs_net.read_arp_ignore(device, proc))
+        self._has_proxy_arp_pvlan = functools.cache(lambda device: procfs_net.has_proxy_arp_pvlan(device, proc))
         self._subnets = procfs_net.list_connected_subnets(proc)
         # The interface of each address without an alias such as eth0:0. IPv6 addresses have no labels.
         self._unaliased = {item.ip: item.label for item in host.addresses if item.label and ":" not in item.label}
@@ -95,7 +99,7 @@ class _NetworkChecker:
         ip = placement.ip
         device = placement.device
         subnet = self._find_subnet(ip, device)
-        arp_ignore = procfs_net.read_arp_ignore(device, self._proc)
+        arp_ignore = self._read_arp_ignore(device)
         if subnet is not None and placement.prefix < subnet.prefixlen:  # hosts behind the router would seem on-link
             findings.warning(
                 line,
@@ -112,7 +116,7 @@ class _NetworkChecker:
         elif arp_ignore == 8 or (device == "lo" and arp_ignore in (1, 2)):
             # Probes would get no reply (docs/design/two-nodes.md#probes).
             findings.warning(line, "arp-ignore", ip=ip, device=device, value=arp_ignore)
-        elif procfs_net.has_proxy_arp_pvlan(device, self._proc):
+        elif self._has_proxy_arp_pvlan(device):
             findings.warning(line, "arp-proxy", ip=ip, device=device)
 
     def check_existing_address(self, address: Address, line: int, findings: ProblemReport) -> None:
@@ -130,7 +134,7 @@ class _NetworkChecker:
             findings.error(line, "vip-is-static", ip=ip, device=device, subnet=subnet)
         if ip in self._loopback_ips:
             device = address.device or find_subnet_interface(ip, self._subnets) or "all"
-            if procfs_net.read_arp_ignore(device, self._proc) not in ARP_SYSCTL_VALUES["arp_ignore"]:
+            if self._read_arp_ignore(device) not in ARP_SYSCTL_VALUES["arp_ignore"]:
                 findings.warning(line, "vip-on-lo", ip=ip)
 
     def _find_subnet(self, ip: str, device: str) -> IPv4Network | IPv6Network | None:
