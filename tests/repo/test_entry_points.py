@@ -32,6 +32,7 @@ ENTRY_POINTS = {
     "hbcore.history.log_file_helper",
     "hbcore.host.storage.claim_helper",
     "hbcore.lab",
+    "hbcore.lab.machines.read_only_host",
     "hbcore.lab.pacemaker",
     "hbcore.lab.probes.arp",
     "hbcore.lab.probes.http",
