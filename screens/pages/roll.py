@@ -153,7 +153,7 @@ class RollPage(TableDetailView):
         """Keep the current turn selected and the end of its log in view, unless the user has moved away from them."""
         pane = self.detail_pane
         is_following = pane.scroll_y >= min(self._end_y, pane.max_scroll_y)  # a smaller pane does not end that
-        self.summary.show(self._render_summary(max(20, self.size.width - 2)))
+        self.summary.show(self._render_summary(max(20, self.app.size.width - 2)))
         live = self._live
         self.table.set_title(roll_view.format_title(live.record) if live else format_message("roll-tui-plan"))
         self.empty_code = "roll-tui-no-plan" if self._plan_error else "roll-tui-loading"

@@ -56,7 +56,7 @@ TARGETS = {  # label and limit
 PAGES = {  # key, title and result
     "doctor": ("E", b"Doctor", b"50 errors"),
     "report": ("%", b"Report", b"500 outages"),
-    "roll": ("U", b"Plan of a roll", b"and back"),
+    "roll": ("U", b"Plan of a roll", b"17 groups"),
 }
 
 
