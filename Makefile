@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all newer-debian unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm check-tag dist publish installed lint-workflow clean
+	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm image check-tag dist publish push-image installed lint-workflow clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -113,6 +113,10 @@ deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/ (ARGS=--architec
 	@scripts/setup venv
 	@$(BIN)/python -m scripts.package $@ $(ARGS)
 
+image: ## build the container image in dist/ (root; ARGS=--released: add it to the files of `make dist`)
+	@scripts/setup clean-systems
+	@$(BIN)/python -m scripts.image $(ARGS)
+
 check-tag: ## fail unless TAG, such as v1.0.0, names the version and the last commit
 	@scripts/setup venv
 	@$(BIN)/python -m scripts.package check-tag "$${TAG:-}"
@@ -126,6 +130,9 @@ publish: check-tag ## create the GitHub release of TAG with the files of `make d
 	@cd dist && gh release create "$$TAG" --verify-tag $(if $(findstring rc,$(TAG)),--prerelease) --title "hbtui $${TAG#v}" \
 		--notes "The changes are in CHANGELOG.md, and the instructions in docs/guide/install.md." \
 		SHA256SUMS $$(awk '{ print $$2 }' SHA256SUMS)
+
+push-image: check-tag ## copy the released image to the repository IMAGE, with TAG's version as its tag (after `buildah login`)
+	@$(BIN)/python -m scripts.image --push "$${IMAGE:?names the repository, as in REGISTRY/OWNER/hbtui}"
 
 installed: ## test each way to install, and Debian's own services under faults, on clean systems (root; ARGS=--help lists the parts)
 	@scripts/setup clean-systems

@@ -9,6 +9,7 @@ DEFAULT_RUNTIME_DIR = "/run/hbcore"
 LOCK_FILE = "hbcored.lock"  # in the runtime directory; see hbcore.host.process.instance_lock
 PACEMAKER_LOCK_FILE = "hbtui-pacemaker.lock"  # in the runtime directory; locked while that service runs
 LAB_MARKER = "/.hbcore-lab"  # exists on the nodes of hbcore.lab, which share the kernel of the real machine
+IMAGE_MARKER = "/.hbtui-image"  # exists in the container image
 TUNNEL_KEY = "tunnel.key"  # a server's credential
 TUNNEL_PEM = "tunnel.pem"  # a witness's credential
 TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
@@ -25,6 +26,11 @@ def is_present(path: Path) -> bool:
     except (FileNotFoundError, NotADirectoryError):
         return False
     return True
+
+
+def is_in_image() -> bool:
+    """True in hbtui's container image. Any other container may be a whole system, with its own systemd and disks."""
+    return os.path.exists(IMAGE_MARKER)
 
 
 def get_config_dir() -> Path:

@@ -17,11 +17,12 @@ import msgspec
 
 from hbcore.admin import local_daemon
 from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
-from hbcore.api.command_support import HBCORED, PACEMAKER, require_command
+from hbcore.api.command_support import HBCORED, IMAGE_REFUSALS, PACEMAKER, require_command
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.adoption import ResourceRef
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.migration import BeginMigration
+from hbcore.api.requests.roll import PreviewRoll
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
@@ -32,7 +33,7 @@ from hbcore.host.storage.atomic_file import StateFileError
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Problem
-from hbcore.paths import get_config_dir, get_state_dir, is_present
+from hbcore.paths import get_config_dir, get_state_dir, is_in_image, is_present
 
 T = TypeVar("T")
 ProgressCallback = Callable[[Message], object]
@@ -241,7 +242,11 @@ def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
 
 
 def _require_support(request: AdminRequest, context: AdminContext) -> None:
-    require_command(request.COMMAND.partition(" --")[0], context.engine)
+    command = request.COMMAND.partition(" --")[0]
+    require_command(command, context.engine)
+    # The other queries of these commands only describe the node, and the TUI sends some of them unasked.
+    if command in IMAGE_REFUSALS and isinstance(request, ChangeRequest | PreviewRoll) and is_in_image():
+        raise ControlError(IMAGE_REFUSALS[command], command=command)
 
 
 def _check_no_migration(request: ChangeRequest, context: AdminContext) -> None:

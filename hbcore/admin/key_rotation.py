@@ -25,7 +25,7 @@ from hbcore.config.parsers import authkeys, tunnel_key
 from hbcore.file_text import decode_text, encode_text
 from hbcore.messages.coded_text import coded
 from hbcore.model.keys import Keyring
-from hbcore.paths import KEY_FILES
+from hbcore.paths import KEY_FILES, is_in_image
 from hbcore.tunnel import credentials
 
 AUTHKEYS_FILE = "authkeys"
@@ -42,6 +42,8 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
             match the first node's. Replacing that one node at a time could partition the cluster. Or the nodes disagree
             about which of them are witnesses, or a server fails `require_identity`.
     """
+    if nodes.errors and is_in_image():  # SSH would reach the hosts, which have no hbctl
+        raise ControlError("image-rotate-key")
     for node, error in nodes.errors.items():
         raise ControlError("key-not-accepted", node=node, reason=error)
     hosts = {node: channel.query(ReadHostFiles()) for node, channel in nodes.channels.items()}

@@ -143,6 +143,22 @@ COMMAND_SUPPORT = {
     "replay": BOTH,
 }
 
+# The commands that the container image refuses, each with its message.
+IMAGE_REFUSALS = {
+    "cluster start": "image-command-runtime",
+    "cluster stop": "image-command-runtime",  # the runtime would start the container again
+    "cluster setup": "image-command",
+    "cluster roll": "image-command",
+    "cluster migrate pacemaker": "image-command",
+    "fence add": "image-command",
+    "lb add": "image-command",
+    "lb setup-real-server": "image-command",
+    "system install service": "image-command",
+    "system install compat": "image-command",
+    "system install monitoring": "image-command",
+    "system remove-gates": "image-command",
+}
+
 # The command of each `Action.verb`.
 VERB_COMMANDS = {
     "standby": "standby",

@@ -48,7 +48,7 @@ from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
-from hbcore.paths import DEFAULT_RUNTIME_DIR
+from hbcore.paths import DEFAULT_RUNTIME_DIR, is_in_image
 from hbcore.pulse.hot_restart import receive_handover
 from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
@@ -278,7 +278,8 @@ def _check_no_other_manager(config: ClusterConfig) -> None:
     """Raise LinkError if another cluster manager is using a heartbeat port.
 
     It may be running the same resources. It gets `MANAGER_EXIT_TIMEOUT_S` to exit, in case it is shutting down. A port
-    that any other program holds does not prevent startup: `hbcore.links.udp` retries it in the background.
+    that any other program holds does not prevent startup: `hbcore.links.udp` retries it in the background. The
+    container image cannot see the host's processes, so it must assume the worst of any such program.
     """
     deadline = time.monotonic() + MANAGER_EXIT_TIMEOUT_S
     while True:
@@ -287,10 +288,11 @@ def _check_no_other_manager(config: ClusterConfig) -> None:
         busy = [health.details for health in links.stats.values() if health.error_code == "link-port-busy"]
         links.close()
         programs = procfs.find_udp_port_owners(procfs.ROOT, {int(details["port"]) for details in busy}) if busy else ()
-        if not any(name.startswith(CLUSTER_MANAGER_NAMES) for _, name in programs):
+        is_unknown = bool(busy) and is_in_image()
+        if not (is_unknown or any(name.startswith(CLUSTER_MANAGER_NAMES) for _, name in programs)):
             return
         if time.monotonic() > deadline:
-            raise LinkError("link-port-busy", **busy[0])
+            raise LinkError("image-port-busy" if is_unknown else "link-port-busy", **busy[0])
         time.sleep(0.1)
 
 

@@ -30,6 +30,7 @@ ENTRY_POINTS = {
     "hbcore.cli.install.documentation",
     "hbcore.daemon",
     "hbcore.history.log_file_helper",
+    "hbcore.host.process.container_init",
     "hbcore.host.storage.claim_helper",
     "hbcore.lab",
     "hbcore.lab.machines.read_only_host",

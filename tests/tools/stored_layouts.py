@@ -13,6 +13,7 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import asdict
 
+from hbcore.admin import image_config
 from hbcore.admin.migration import storage
 from hbcore.admin.roll import storage as roll_storage
 from hbcore.api import undo_id
@@ -46,6 +47,7 @@ STORES = {
     "recording-step": Store(recording_format.FORMAT_VERSION, DecisionStep, recording_format.MIGRATIONS),
     "undo-id": Store(undo_id.FORMAT, undo_id.UndoRecord, undo_id.MIGRATIONS),
     "pacemaker-migration": Store(storage.RECORD_FORMAT, MigrationRecord, storage.RECORD_MIGRATIONS),
+    "image-variables": Store(image_config.ORIGIN_FORMAT, image_config.Origin, {}),
     "roll": Store(roll_storage.FORMAT, RollRecord, roll_storage.MIGRATIONS),
     "roll-log": Store(roll_storage.FORMAT, RollLogEntry, roll_storage.MIGRATIONS),
     **{

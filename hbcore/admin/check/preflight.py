@@ -50,6 +50,7 @@ from hbcore.model.config import (
 )
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import needs_realtime
+from hbcore.paths import is_in_image
 from hbcore.suggestions import find_closest
 
 # These read the attributes that `openstack-info` stores in Pacemaker, and fail every start without them.
@@ -130,6 +131,9 @@ def run_preflight(
     # The draft is checked even after an error, to report as much as possible in one run.
     local_node = (node or os.uname().nodename).lower()
     options = _PreflightOptions(config_dir, local_node, check_host, joining, proc, committed or {})
+    if unsupported := _check_image(draft, options):  # the other checks would advise installing what is missing
+        problems += unsupported
+        return PreflightResult(None, loaded.keys, {}, tuple(sorted(problems, key=location_sort_key)), draft)
     scripts, program_problems = _check_programs(draft, options)
     problems += program_problems
     if options.is_on_node(draft):
@@ -162,6 +166,15 @@ def run_preflight(
     if is_strict:
         problems = enforce_refusals(problems)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
+
+
+def _check_image(draft: ClusterConfig, options: _PreflightOptions) -> list[Problem]:
+    """Return what this node cannot run because it is the container image. Unlike a missing agent, that is unsafe."""
+    if not (is_in_image() and options.is_on_node(draft)):
+        return []
+    from hbcore.admin.check import image  # pulse keeps whatever is imported here
+
+    return list(image.find_problems(options.select_local_duties(draft), options.config_dir))
 
 
 def _check_programs(draft: ClusterConfig, options: _PreflightOptions) -> tuple[dict[str, Path], Sequence[Problem]]:

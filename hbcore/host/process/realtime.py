@@ -122,11 +122,12 @@ def _read_oom_score_adj() -> int:
 def _can_lock_memory() -> bool:
     soft, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
     return soft == resource.RLIM_INFINITY or (
-        _is_initial_user_namespace() and bool(_read_effective_capabilities() >> _CAP_IPC_LOCK & 1)
+        _is_initial_user_namespace() and bool(read_effective_capabilities() >> _CAP_IPC_LOCK & 1)
     )
 
 
-def _read_effective_capabilities() -> int:
+def read_effective_capabilities() -> int:
+    """Return this process's capabilities as a bit mask (capabilities(7))."""
     with open("/proc/self/status", encoding="ascii", errors="replace") as file:
         return next((int(line.split()[1], 16) for line in file if line.startswith("CapEff:")), 0)
 

@@ -13,7 +13,7 @@ from functools import partial
 
 from tests.support.cluster.containers import VIP, Container
 from tests.support.cluster.queries import until
-from tests.support.cluster.recipe import NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster
+from tests.support.cluster.recipe import NEEDS_CLEAN_SYSTEMS, NESTED_PODMAN_FILES, WAIT_S, RecipeCluster
 from tests.support.cluster.stock.observer import list_processes
 from tests.support.cluster.storage_recipe import Writer, attach_disk, create_fenced_pair
 
@@ -38,13 +38,6 @@ umoci config --image image:7 --config.workingdir /data --config.env PATH=/usr/bi
 skopeo copy --retry-times 5 --dest-tls-verify=false oci:image:7 docker://localhost:5000/library/redis:7
 """
 MIRROR_CONFIG = '[[registry]]\nprefix = "docker.io"\nlocation = "{host}:5000"\ninsecure = true\n'
-# A node is a container itself. Its root is an overlay, and it may have neither cgroup controllers nor a kernel keyring.
-NESTED_PODMAN_FILES = {
-    "storage.conf": '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/containers"\n',
-    "containers.conf": "[containers]\npids_limit = 0\nkeyring = false\ndefault_ulimits = []\n",
-    # crun fails unless it may raise the limit of locked memory.
-    "containers.conf.d/runtime.conf": '[engine]\nruntime = "runc"\n',
-}
 
 
 def provide_image(cluster: RecipeCluster) -> None:

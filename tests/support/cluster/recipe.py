@@ -41,6 +41,13 @@ NEEDS_CLEAN_SYSTEMS = [
 SERVER_PACKAGES = (
     "systemd-sysv,dbus,ca-certificates,openssh-server,openssh-client,python3,nftables,iproute2,logrotate,procps,kmod"
 )
+# A node is a container itself. Its root is an overlay, and it may have neither cgroup controllers nor a kernel keyring.
+NESTED_PODMAN_FILES = {
+    "storage.conf": '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/containers"\n',
+    "containers.conf": "[containers]\npids_limit = 0\nkeyring = false\ndefault_ulimits = []\n",
+    # crun fails unless it may raise the limit of locked memory.
+    "containers.conf.d/runtime.conf": '[engine]\nruntime = "runc"\n',
+}
 WAIT_S = 120.0
 STABLE_S = 3.0  # an outage is over once the client has been served for this long without a failure
 
@@ -54,14 +61,17 @@ class RecipeCluster:
         client: One more machine, without hbtui. It has the next node's host name and address.
     """
 
-    def __init__(self, network: Network, package: Path, node_count: int) -> None:
-        tree = bootstrap("bookworm-server", "bookworm", SERVER_PACKAGES)
+    def __init__(self, network: Network, package: Path | None, node_count: int, tree: Path | None = None) -> None:
+        tree = tree or bootstrap("bookworm-server", "bookworm", SERVER_PACKAGES)
         admin = Workstation(network)
         self.network = network
         self.nodes = {node.name: node for node in (admin.add_server(base=tree) for _ in range(node_count))}
         self.client = admin.add_server(base=tree)
         for machine in network.containers:
             admin.share_credentials(machine)
+        if package is None:  # the nodes stand for hosts on which nothing can be installed
+            return
+        for machine in network.containers:
             machine.run(f"echo {GATEWAY} {MIRROR_HOST} >>/etc/hosts && apt-get update -q --error-on=any")
         for node in self.nodes.values():
             shutil.copy(package, node.path("/root/hbtui.deb"))
@@ -109,10 +119,15 @@ def wait_node_healthy(node: Container) -> None:
 
 
 @contextmanager
-def boot_recipe_cluster(directory: Path, package: Path, node_count: int) -> Iterator[RecipeCluster]:
-    """Yield two to four nodes with this package of hbtui, and a client. They keep their files in `directory`."""
+def boot_recipe_cluster(
+    directory: Path, package: Path | None, node_count: int, tree: Path | None = None
+) -> Iterator[RecipeCluster]:
+    """Yield two to four nodes with this package of hbtui, and a client. They keep their files in `directory`.
+
+    `tree` is their system, by default a Debian 12 with `SERVER_PACKAGES`.
+    """
     with create_network(directory) as network, _relay_mirror(network):
-        yield RecipeCluster(network, package, node_count)
+        yield RecipeCluster(network, package, node_count, tree)
 
 
 def measure_outage(is_served: Callable[[], bool], fault: Callable[[], object]) -> float:
