@@ -17,7 +17,7 @@ import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF, INSTALL_AGENT
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HBCORED, assert_no_event, assert_nothing_lost, until, write_file
+from tests.support.cluster.queries import HBCORED, assert_no_event, assert_nothing_lost, peer_contact, until, write_file
 
 pytestmark = pytest.mark.system
 
@@ -59,6 +59,7 @@ def c() -> Iterator[Cluster]:
             write_file(config / "authkeys", AUTHKEYS)
         cluster.start()
         cluster.wait_served(by="node1")
+        until(lambda: all(peer_contact(cluster, node) == "two-way" for node in NODES))  # a change needs both
         yield cluster
 
 
