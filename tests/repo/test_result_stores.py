@@ -108,3 +108,18 @@ def test_report_of_a_partial_model_check_says_so(tmp_path: Path, monkeypatch: py
 def test_source_digest_of_the_model_check_finds_all_its_files() -> None:
     """`digest_sources` raises if a pattern has no match; otherwise results would survive changes to a moved file."""
     assert model_digest()
+
+
+@pytest.mark.parametrize(("status_ms", "outcome"), [(90, "0.30"), (120, "**0.40, missed**")])
+def test_bench_page_compares_with_the_other_products_of_the_same_run(status_ms: float, outcome: str) -> None:
+    results = make_bench_results(
+        {
+            "hbtui": {"3 nodes: status": [status_ms], "address_failover": [0.6]},
+            "keepalived, tuned": {"address_failover": [0.3]},
+            "Pacemaker": {"Its own tools: status": [300]},
+        }
+    )
+    text = page.render_page(results)
+    assert f"| `status` | {status_ms} | – | – | – | – | – | 300 |" in text
+    assert f"| 3 nodes: `status` | Pacemaker's own `status` | 0.33 | {outcome} |" in text
+    assert "2.0 times keepalived's time at 0.1 s" in text
