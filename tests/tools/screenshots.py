@@ -34,6 +34,7 @@ SIZE = (120, 32)  # wide enough for the detail pane, and high enough for all ste
 FRAME_INTERVAL_S = 0.1
 LAST_FRAME_MS = 2500
 MAX_RUNTIME_S = 600
+ROLL_TIMEOUT_S = 300.0
 NEW_ADDRESS = "192.168.100.101"
 CLEAR_SCREEN = "\x1b[?25l\x1b[0m\x1b[H\x1b[2J"  # also hides the cursor
 BLANK_TEXT = re.compile(r"<text [^>]*> +</text>")
@@ -129,6 +130,34 @@ def cut_power(tmux: Tmux) -> None:
     tmux.shows("4/4", "2/3", format_message("tui-demo-outage", duration=""))
 
 
+def play_roll(recorder: Recorder) -> None:
+    """Reboot all nodes. Only the first turn and the end are recorded, because the others look the same."""
+    tmux = recorder.tmux
+    with recorder.record_scene("Patch and reboot all nodes, one at a time:  U"):
+        tmux.press_until("U", lambda screen: format_message("roll-tui-plan") in screen)
+        tmux.shows("and back")
+        recorder.hold(2.0)
+        tmux.press("Enter")
+        tmux.shows("Manual groups")
+        recorder.hold(1.2)
+        tmux.press("C-r")
+        tmux.shows("to confirm")
+        recorder.hold(2.0)
+    name = re.search(r"Type (\S+) ", tmux.screen())
+    assert name is not None
+    tmux.type_name(name[1])
+    tmux.press_until("y", lambda screen: not has_dialog(screen))
+    tmux.shows(format_message("roll-step-evacuating"))
+    with recorder.record_scene("Each node in turn: standby, reboot, checks, back online"):
+        tmux.shows(format_message("roll-state-running", done=1, count=3), seconds=ROLL_TIMEOUT_S)
+        recorder.hold(1.0)
+    tmux.shows(format_message("roll-state-done", count=3), seconds=ROLL_TIMEOUT_S)
+    with recorder.record_scene("Two turns later, every group is where it began"):
+        recorder.hold(2.5)
+    tmux.press_until("Escape", lambda screen: "STATE" in screen and "LINKS" in screen)
+    wait_until_healthy(tmux)
+
+
 def play_scenes(recorder: Recorder) -> None:
     tmux = recorder.tmux
     wait_until_healthy(tmux)
@@ -160,6 +189,8 @@ def play_scenes(recorder: Recorder) -> None:
     tmux.shows("STATE")
     tmux.press_until("A", lambda screen: "nodes 3/3" in screen)
     wait_until_healthy(tmux)
+
+    play_roll(recorder)
 
     with recorder.record_scene("Add a web site with a health check:  a"):
         recorder.hold(0.4)
