@@ -23,7 +23,8 @@ _LOCKED_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC
 
 def _list_host_mounts() -> list[Path]:
     """Return the mount points of the host's files, except those that are covered or that this user cannot reach."""
-    own_dirs = [Path("/", name) for name in (*PRIVATE_DIRS, STORAGE_DIR)]
+    # Pacemaker's tools need /dev/shm, and a read-only mount does not protect a device.
+    own_dirs = [Path("/", name) for name in (*PRIVATE_DIRS, STORAGE_DIR, "dev")]
     code_dirs = list_python_dirs()  # a clone may be below /tmp or /srv
     names = (re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), item.directory) for item in list_mounts())
     paths = (Path(name) for name in names if name != "/" and os.path.exists(name))
