@@ -185,6 +185,28 @@ def test_roll_takes_the_groups_and_the_primary_back(c: Cluster) -> None:
     succeed(c, f"undo {plan['undo_id']}")
 
 
+def test_failed_roll_starts_a_confined_group_and_lets_no_other_return(c: Cluster) -> None:
+    plan = json.loads(succeed(c, "takeover node1 --json"))["plan"]
+    succeed(c, "group add ocf:pacemaker:Dummy --name confined")
+    location = '<rsc_location id="confine" rsc="confined" node="node2" score="-INFINITY"/>'
+    assert c.run("node1", "cibadmin", "--create", "--scope=constraints", f"--xml-text={location}").code == 0
+    until(lambda: any(group["takeover"] == "manual" and group["node"] == "node1" for group in status(c)["groups"]), 60)
+    pins = {(pin["group"], pin["node"]) for pin in status(c)["location_overrides"]}
+    result = hbctl(c, "cluster roll --skip node2 --stop-manual --run 'test -e /tmp/repaired'")
+    assert "exit status 1" in result.err and "hbctl group unpin website" in result.out, result
+    assert [group["node"] for group in status(c)["groups"] if group["name"] == "confined"] == ["node1"]
+    assert website_owner(c) == "node2" and locate_resource(parse_xml(crm_mon(c)), "data-stateful", "Promoted") == [
+        "node2"
+    ]
+    assert "alarm-roll-stopped" in [alarm["code"] for alarm in status(c)["alarms"]]
+    c.run("node1", "touch", "/tmp/repaired")
+    succeed(c, "cluster roll --resume")
+    assert website_owner(c) == "node1"
+    assert {(pin["group"], pin["node"]) for pin in status(c)["location_overrides"]} == pins
+    succeed(c, "group remove confined")
+    succeed(c, f"undo {plan['undo_id']}")
+
+
 # -- The TUI -----------------------------------------------------------------------------------------------------------
 
 ROWS_PER_KIND = 2
