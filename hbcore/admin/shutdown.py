@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections.abc import Container
 from pathlib import Path
 
 import msgspec
@@ -46,14 +47,17 @@ def plan_shutdown(command: str, *, force: bool, timeout_s: float) -> ChangePlan:
     before, plan, obstacle = _forecast()
     if obstacle is not None and not force:
         raise ControlError("stop-refused", text=obstacle)
+    stops = {effect.subject for effect in plan.effects if effect.kind == "stop"} if plan else set()
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        duration_ms, after = asyncio.run(_stop_and_observe(before, on_progress, safe=not obstacle, timeout_s=timeout_s))
+        duration_ms, after = asyncio.run(
+            _stop_and_observe(before, on_progress, safe=not (obstacle or stops), timeout_s=timeout_s)
+        )
         groups_after = {group.name: group for group in after.groups} if after else {}
         groups = {group.name: groups_after.get(group.name) for group in before.groups} if before else {}
         states = {name: _group_to_json(group) for name, group in groups.items()}
         done = make_message("stop-done", node=node, duration=round(duration_ms / 1000, 1))
-        survived = force or before is None or _groups_survived(before, groups_after)
+        survived = force or before is None or _groups_survived(before, groups_after, stops)
         return ApplyResult(
             changed=True,
             refusal=None if survived else make_message("stop-groups-down"),
@@ -86,11 +90,14 @@ def _group_to_json(group: GroupStatus | None) -> dict[str, str | None]:
     return {"state": group.state, "node": group.node}
 
 
-def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bool:
-    """True if the groups that ran on the stopped node now run elsewhere, and no other running group went down."""
+def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus], stops: Container[str]) -> bool:
+    """True if the groups that ran on the stopped node now run elsewhere, and no other running group went down.
+
+    `stops` are exempt, because the preview has shown them: a shutdown does not move Patroni's leader.
+    """
     for group in before.groups:
         current = after.get(group.name)
-        if group.name not in _list_running_groups(before):
+        if group.name not in _list_running_groups(before) or group.name in stops:
             continue
         moved = current is not None and current.state == "started" and current.node != before.node
         if (group.node == before.node and not moved) or (current is not None and current.is_down):

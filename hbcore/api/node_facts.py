@@ -111,6 +111,28 @@ class MountFact(msgspec.Struct, frozen=True):
     is_nfs: bool = False
 
 
+class PatroniFact(msgspec.Struct, frozen=True):
+    """The Patroni that a group follows on one node.
+
+    Attributes:
+        group: The group's display name.
+        is_http: The group has an `http` check instead of a `patroni` check.
+        error: Why Patroni could not be asked. The following fields then mean nothing.
+        version: Its release.
+        is_synchronous: Commits wait for a replica.
+        requires_watchdog: Its `watchdog.mode` is `required`; None if that is unknown.
+        has_watchdog_failed: It requires a watchdog, and cannot use it.
+    """
+
+    group: BoundedText
+    is_http: bool
+    error: BoundedText = ""
+    version: BoundedText = ""
+    is_synchronous: bool = False
+    requires_watchdog: bool | None = None
+    has_watchdog_failed: bool = False
+
+
 class UncheckedFact(msgspec.Struct, frozen=True):
     """Something that could not be determined. `names` lists the peers or resources that it concerns, if any."""
 
@@ -166,6 +188,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         incident_refs: For some of those titles, the code and arguments from which the client translates it.
         files: The digests of the configuration files.
         mounts: The groups' file systems; none on a witness.
+        patroni: The Patroni of each group that follows one.
         audited: Whether auditd logs every nftables commit, of which hbcored can make 20 per second.
         large_set: The table and name of an nftables set that is large enough to delay heartbeats, or "".
         listing_obstructed: Whether the guard changes nftables too often for iptables-save to list all rules.
@@ -197,6 +220,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     incident_refs: Annotated[dict[BoundedText, MessageRef], Meta(max_length=MAX_ITEMS)] = {}
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
     mounts: Annotated[list[MountFact], Meta(max_length=MAX_ITEMS)] = []
+    patroni: Annotated[list[PatroniFact], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
     large_set: BoundedText = ""
     listing_obstructed: bool = False

@@ -16,6 +16,7 @@ from hbcore.checker.local import CommandChecker, UnitChecker, check_link
 from hbcore.checker.protocol import REPORT_INTERVAL_S, CheckerSetup, CheckReport, CheckRequest
 from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
+from hbcore.checks.patroni import check_patroni
 from hbcore.checks.runner import CheckImplementation, CheckNotRunError, CheckRunner
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import SECOND, CheckDef, CheckKind
@@ -57,6 +58,7 @@ def _create_runner(setup: CheckerSetup) -> CheckRunner:
         CheckKind.RUN: CommandChecker(setup.environment, Path(setup.pid_dir)).run,
         CheckKind.SYSTEMD: UnitChecker().run,
         CheckKind.LINK: check_link,
+        CheckKind.PATRONI: check_patroni,
     }
     return CheckRunner(local_kinds, http=setup.expects_http)
 
@@ -155,4 +157,6 @@ def build_check(request: CheckRequest) -> HealthCheck:
     if definition.kind is CheckKind.TCP:
         url = urlsplit(f"//{definition.target}")
         return replace(check, kind="connect", ip=url.hostname or "", port=url.port or 0)
+    if definition.kind is CheckKind.PATRONI:
+        return replace(check, request=definition.target, ca=definition.ca, cert=definition.cert)
     return replace(check, request=definition.target, login=definition.user, secrets=definition.secrets)

@@ -42,6 +42,7 @@ class HealthCheck(Struct, frozen=True):
         slow_start: The server may still be starting, so even at first it is down only after `failures` failures.
         secrets: (variable, path) pairs for the environment of a command.
         ca: What the server's certificate must be issued by: the path of a file, or `SYSTEM_CA`. "" accepts any.
+        cert: The path of a file with a client certificate and its key; "" for none.
         statuses: The inclusive ranges of the HTTP statuses that pass; if empty, all below 400 do.
     """
 
@@ -68,6 +69,7 @@ class HealthCheck(Struct, frozen=True):
     slow_start: bool = False
     secrets: tuple[tuple[str, str], ...] = ()
     ca: str = ""
+    cert: str = ""
     statuses: tuple[tuple[int, int], ...] = ()
 
 

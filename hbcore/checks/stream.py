@@ -36,12 +36,17 @@ class BoundedReader(asyncio.StreamReader):
 
 def get_tls_context(check: HealthCheck) -> ssl.SSLContext:
     """Return the TLS client context for a check. Raises OSError if its CA file is unusable."""
-    is_file = check.ca not in ("", SYSTEM_CA)
-    return _create_tls_context(check.ca, os.stat(check.ca).st_mtime_ns if is_file else 0)
+    return load_tls_context(check.ca, check.cert)
+
+
+def load_tls_context(ca: str, cert: str) -> ssl.SSLContext:
+    """Return a TLS client context, given those fields of a `HealthCheck`. Raises OSError if a file is unusable."""
+    files = (path for path in (ca, cert) if path not in ("", SYSTEM_CA))
+    return _create_tls_context(ca, cert, tuple(os.stat(path).st_mtime_ns for path in files))
 
 
 @lru_cache(maxsize=MAX_TLS_CONTEXTS)
-def _create_tls_context(ca: str, modified_ns: int) -> ssl.SSLContext:
+def _create_tls_context(ca: str, cert: str, modified_ns: tuple[int, ...]) -> ssl.SSLContext:
     """Loading certificates is too slow to repeat for each check. `modified_ns` makes a renewed file take effect."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if ca == SYSTEM_CA:
@@ -51,6 +56,8 @@ def _create_tls_context(ca: str, modified_ns: int) -> ssl.SSLContext:
     else:  # without credentials there is nothing to protect, and a certificate rarely names a real server
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
+    if cert:
+        context.load_cert_chain(cert, password="")  # without one, OpenSSL would prompt for that of an encrypted key
     return context
 
 

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
 from hbcore.api.analysis.incident_findings import FAILURE_EVENTS
 from hbcore.api.analysis.incidents import Incident, list_incidents
+from hbcore.api.analysis.patroni import format_lag, format_role, list_patroni_views
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.analysis.risks import (
     UNFENCED_NODE,
@@ -101,7 +102,7 @@ def format_status(
     groups = format_groups(status, status.groups, colorize)
     nodes = format_nodes(status, status.nodes, colorize)
     replicas = ["", *format_replicas(status, status.replicas, colorize)] if status.replicas else []
-    lines += ["", *groups, "", *nodes, *replicas]
+    lines += ["", *groups, "", *nodes, *replicas, *format_patroni(status, status.groups, colorize)]
     if any(incident.state != "ok" for incident in incidents):  # this is no time for a failover test
         return [*lines, *_summarize_open_risks(status)]
     return [*lines, *_summarize_standbys(status), *(_summarize_open_risks(status) or _count_accepted_risks(status))]
@@ -417,6 +418,21 @@ def format_replica_section(status: ClusterStatus, replicas: Sequence[ReplicaStat
     return _format_section("show-replicas", [f"  {line}" for line in table])
 
 
+def format_patroni(status: ClusterStatus, groups: Iterable[GroupStatus], colorize: Colorizer) -> list[str]:
+    """Return an empty line, the members and the outlook of a failover for each of the groups that follows Patroni."""
+    views = list_patroni_views(status)
+    titles = "PATRONI", _("NODE"), _("ROLE"), _("STATE"), _("LAG")
+    lines = []
+    for group in groups:
+        if (view := views.get(group.name)) is not None:
+            name = group.display_name
+            rows = [
+                (name, node, format_role(item), item.state, format_lag(item)) for node, item in view.members.items()
+            ]
+            lines += ["", *format_titled_table(titles, rows, colorize), f"  {view.format_failover()}"]
+    return lines
+
+
 def _format_noted_table(
     titles: Row, rows: Sequence[Row], notes: Iterable[Iterable[str]], colorize: Colorizer
 ) -> list[str]:
@@ -459,6 +475,7 @@ def format_group_details(status: ClusterStatus, group: GroupStatus, colorize: Co
         *format_replica_section(status, status.list_group_replicas(group), colorize),
         *_format_last_served([group], status.nodes, colorize),
         *_format_gaps(group.protection.gaps, colorize),
+        *format_patroni(status, [group], colorize),
     ]
 
 
@@ -486,6 +503,7 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     checks = [(group, check) for group in status.groups for check in status.list_group_checks(group)]
     yield from format_checks(status, checks, colorize)
     yield from format_replica_section(status, status.replicas, colorize)
+    yield from format_patroni(status, status.groups, colorize)[1:]
     overrides = [_build_override_row(override, status) for override in status.location_overrides]
     yield from _format_section("show-overrides", format_table(overrides, colorize))
     nodes = [

@@ -151,11 +151,15 @@ def _build_check() -> Schema:
         timeout=_ref("duration"),
         rise=_integer(1, checks.MAX_THRESHOLD),
         fall=_integer(1, checks.MAX_THRESHOLD),
-        user=_text(commands.USER_PATTERN),
+        user=_SCALAR,
         secrets=_build_secrets(),
         leader=_boolean(),
+        password_file=_SCALAR,
+        ca=_SCALAR,
+        cert=_SCALAR,
     )
-    return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
+    run_user = {"run": {"properties": {"user": _text(commands.USER_PATTERN)}}}
+    return record | {"oneOf": [{"required": [kind], **run_user.get(kind, {})} for kind in checks.KINDS]}
 
 
 def _build_acceptance() -> Schema:

@@ -38,6 +38,7 @@ from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.daemon.api.switchover_run import SwitchoverRunner
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.drivers import scsi_fencing
 from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
@@ -99,6 +100,7 @@ from hbcore.model.watchdog import derive_watchdog_policy
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
     from hbcore.daemon.monitors.checks import CheckSupervisor
+    from hbcore.daemon.monitors.patroni import PatroniMonitor
 
 EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
 UPTIME_FILE, LOGGED_FILE, OUTPUT_FILE = "uptime.json", "logged.json", "output.json"  # likewise
@@ -279,6 +281,7 @@ class DaemonLoop:
             shut_down=self._begin_shutdown,
         )
         self._checks: CheckSupervisor | None = None
+        self._patroni: PatroniMonitor | None = None
         self._respawner = RespawnSupervisor(config.respawn, self._runtime / "children", env, self._log)
         catalog = AgentCatalog(search_paths, UNIT_SUFFIXES, env, self._runner.scratch_dir)
         self._peers = PeerClients(
@@ -327,6 +330,7 @@ class DaemonLoop:
             self._directors,
             self._history,
             self._migration,
+            SwitchoverRunner(self._engine, self._tasks.spawn, self._secret_resolver.read_values, self._event_log.write),
         )
         self._alerts = AlertDispatcher(
             config.list_alert_targets(hello.node),
@@ -480,6 +484,14 @@ class DaemonLoop:
             self._checks = None
         elif self._checks is None:
             self._start_checks()
+        if self._checks is None or not any(definition.patroni_check for definition in definitions):
+            self._tasks.stop("patroni")
+            self._patroni = None
+        elif self._patroni is None:
+            from hbcore.daemon.monitors.patroni import PatroniMonitor  # only nodes with such a check pay for it
+
+            self._patroni = PatroniMonitor(state)
+            self._tasks.restart("patroni", self._patroni.run())
         if self._drbd is not None:
             self._drbd.forget_removed()
         elif any(definition.drbd_resources for definition in definitions):
@@ -906,6 +918,8 @@ class DaemonLoop:
         self._inputs.fence_results = self._fencer.results
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
+        if self._patroni:
+            self._inputs.checks = self._patroni.add_answers(self._inputs.checks)
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
         self._inputs.tunnel_faults = self._tunnels.faults

@@ -82,7 +82,7 @@ def _find_endpoint(check: CheckDef) -> tuple[str, int]:
     """Return the host and the port to which a check connects. The port is 0 if it is not known."""
     if check.kind is CheckKind.TCP:
         url = f"//localhost:{check.target}" if check.target.isdecimal() else f"//{check.target}"
-    elif check.kind is CheckKind.HTTP:
+    elif check.kind in (CheckKind.HTTP, CheckKind.PATRONI):
         url = complete_url(check.target, "localhost")
     else:
         url = "".join(_URL.findall(check.target)[:1])

@@ -9,6 +9,8 @@ Formats:
     3. The layout of a status has `refusals`.
     4. A status has a `label`.
     5. A group has `excluded_nodes`.
+    6. A status has a `roll`.
+    7. A check has `patroni`.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from hbcore.model import stored_format
 T = TypeVar("T")
 EventSelector = Callable[[float, str], bool]  # is given the time and the node of an event
 
-FORMAT = 6
+FORMAT = 7
 _FORMAT_PREFIX = re.compile(rb'\{"format":(\d{1,9}),')
 _PREFIX_BYTES = 32
 _ADDRESS_AGENTS = (":IPaddr2", ":IPaddr", ":IPv6addr")
@@ -52,6 +54,7 @@ MIGRATIONS: stored_format.Migrations = {
     3: stored_format.keep,
     4: stored_format.keep,
     5: stored_format.keep,
+    6: stored_format.keep,
 }
 
 

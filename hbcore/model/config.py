@@ -204,6 +204,7 @@ class CheckKind(StrEnum):
     RUN = "run"  # a command line, which is split like a shell's but run without one; only its exit code counts
     SYSTEMD = "systemd"  # a unit that must be active
     LINK = "link"  # an interface that must have a carrier
+    PATRONI = "patroni"  # the URL of a Patroni's REST API, which must be the leader
 
 
 class CheckDef(Struct, frozen=True):
@@ -214,10 +215,13 @@ class CheckDef(Struct, frozen=True):
 
     Attributes:
         name: The key under `checks:` in hbcore.yaml, or the resource's name for a check that is defined inline.
-        user: The user that runs a `run` check; "" for hbcored's own.
-        secrets: (variable, path) pairs for the secrets that a `run` check receives in its environment.
+        user: The user that runs a `run` check; "" for hbcored's own. For `patroni`, the user of its REST API.
+        secrets: (variable, path) pairs for the secrets that a `run` check receives in its environment. A `patroni`
+            check has "password", if it has a `user`.
         leader: The check asks a service that elects its own leader, such as Patroni, whether this node is the leader.
             It is expected to fail on all other nodes. Only for groups with `AllFail.STOP`.
+        ca: For `patroni`, the file with the authority of its certificate; "" for those of the system.
+        cert: For `patroni`, the file with a client certificate and its key; "" for none.
     """
 
     name: str
@@ -231,6 +235,8 @@ class CheckDef(Struct, frozen=True):
     location: SourceLocation = SourceLocation("")
     leader: bool = False
     secrets: tuple[tuple[str, str], ...] = ()
+    ca: str = ""
+    cert: str = ""
 
 
 class AllFail(StrEnum):
@@ -588,6 +594,11 @@ class GroupDef(Struct, frozen=True):
         return any(check.leader for check in self.checks)
 
     @property
+    def patroni_check(self) -> CheckDef | None:
+        """The group's `patroni` check. It has at most one."""
+        return next((check for check in self.checks if check.kind is CheckKind.PATRONI), None)
+
+    @property
     def secret_files(self) -> tuple[str, ...]:
         """The paths of the files from which its resources, checks and hooks get secrets."""
         users: tuple[Resource | CheckDef | Hook, ...] = (*self.resources, *self.disabled, *self.all_checks, *self.hooks)
@@ -706,7 +717,8 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
 
 def _check_settings(check: CheckDef) -> tuple[object, ...]:
     timing = (check.interval_ns, check.timeout_ns, check.rise, check.fall)
-    optional = (*(("leader",) if check.leader else ()), *check.secrets)
+    tls = (check.ca, check.cert) if check.ca or check.cert else ()
+    optional = (*(("leader",) if check.leader else ()), *check.secrets, *tls)
     return (check.name, check.kind.value, check.target, *timing, check.user, *optional)
 
 

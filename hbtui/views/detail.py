@@ -18,6 +18,7 @@ from hbcore.api.client.public import (
     get_fencing_state,
     list_replica_notes,
     list_resource_replicas,
+    view_patroni,
 )
 from hbcore.api.schema.agents import OperationOutput
 from hbcore.api.schema.base import Message
@@ -52,6 +53,7 @@ from hbtui.views.glyphs import (
     get_node_style,
     get_state_style,
 )
+from hbtui.views.patroni import render_patroni
 from hbtui.views.rows import (
     Cell,
     ViewContext,
@@ -274,6 +276,8 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
             resources.append((("  ", "text"), (resource.detail, "muted")))
         resources += [(("  ", "text"), (reason.text, "warn")) for reason in resource.reasons]
     lines += _render_replicas(status.list_group_replicas(group), view)
+    if patroni := view_patroni(status, group):
+        lines += _render_section("PATRONI", render_patroni(patroni))
     return (
         lines + _render_section("RESOURCES", resources) + _render_checks(status, status.list_group_checks(group), view)
     )

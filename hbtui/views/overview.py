@@ -6,7 +6,7 @@ the names in the cluster, so that columns do not move when a state changes or a 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 
 from rich.cells import cell_len
 
@@ -21,6 +21,7 @@ from hbcore.api.client.public import (
     get_fencing_state,
     list_addresses,
     list_links,
+    list_patroni_views,
 )
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, NodeStatus, ResourceStatus
 from hbcore.messages import format_message
@@ -36,6 +37,7 @@ from hbtui.views.glyphs import (
     get_node_style,
     get_state_style,
 )
+from hbtui.views.patroni import render_patroni
 from hbtui.views.rows import (
     EMPTY_CELL,
     Cell,
@@ -152,6 +154,12 @@ def _has_problem(group: GroupStatus) -> bool:
     return group.state in ("stopped", "unknown") or is_failed_or_blocked(group)
 
 
+def count_group_lines(status: ClusterStatus, names: Collection[str]) -> int:
+    """Return the number of rows that the groups take without their resources."""
+    views = list_patroni_views(status)
+    return len(names) + sum(len(render_patroni(view)) for name, view in views.items() if name in names)
+
+
 def select_expanded(
     groups: Sequence[GroupStatus], choices: Mapping[str, bool], spare_lines: int, *, expand_all: bool
 ) -> set[str]:
@@ -185,7 +193,7 @@ def list_problems_first(rows: list[Row], status: ClusterStatus) -> list[Row]:
     rest: list[Row] = []
     section = rest
     for row in rows:
-        if not row.key.startswith("resource:"):
+        if not row.key.startswith(("resource:", "patroni:")):
             section = first if row.key in keys else rest
         section.append(row)
     return first + rest
@@ -269,6 +277,7 @@ class GroupTable:
         overrides = {override.group: override.kind for override in status.location_overrides}
         checked = {check.group for check in status.checks}
         replicated = {replica.group for replica in status.replicas}
+        patroni = list_patroni_views(status)
         rows: list[Row] = []
         for group in status.groups:
             if group.name not in matches:
@@ -293,6 +302,8 @@ class GroupTable:
                 built += [self._build_resource_row(view, group, *item, last=item is members[-1]) for item in members]
                 cached = self._cache[group.name] = inputs, built
             rows += cached[1]
+            for index, line in enumerate(render_patroni(patroni[group.name]) if group.name in patroni else ()):
+                rows.append(Row(f"patroni:{group.name}/{index}", ((("    ", "text"), *line),), is_note=True))
         return self._columns, rows
 
     def _update_layout(self, status: ClusterStatus, view: ViewContext, *, has_history: bool) -> None:

@@ -85,7 +85,7 @@ def build_policy_fields(
             kind = FormField("kind", "Group check", help="Runs on every node. The group leaves a node where it fails.")
             url = FormField("http", "URL or path", default=DEFAULT_CHECK_PATH,
                             help="Must answer with a success status. A path is requested from 127.0.0.1.")  # fmt: skip
-            fields += [*_build_check_fields(kind, url, prefix), _build_leader_field(prefix)]
+            fields += [*_build_check_fields(kind, url, prefix, has_patroni=True), _build_leader_field(prefix)]
     for option in GROUP_OPTIONS.values():
         is_idle = option.key == "unfenced_disk" and not is_unfenced_pair and not draft.options.get(option.name)
         if has_option(option.name) and not is_idle:
@@ -186,7 +186,7 @@ def _build_meta_fields(prefix: str, names: Sequence[str]) -> list[FormField]:
 def _build_leader_field(prefix: str) -> FormField:
     return FormField(f"{prefix}leader", "Passes on", kind="choice", advanced=True,
                      choices=(("", _("every working node")), ("true", _("the leader only"))),
-                     visible_if=lambda values: bool(values[f"{prefix}kind"]),
+                     visible_if=lambda values: values[f"{prefix}kind"] not in ("", "patroni"),
                      help="For a service that elects its own leader, such as Patroni.")  # fmt: skip
 
 
@@ -198,11 +198,17 @@ def _build_groups_validator(known: Sequence[str]) -> Validator:
     return validate
 
 
-def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str) -> list[FormField]:
+def _build_check_fields(
+    kind_field: FormField, url_field: FormField, prefix: str, *, has_patroni: bool = False
+) -> list[FormField]:
     """Return the fields of a health check. `kind_field` and `url_field` supply their own labels and help texts."""
 
     def show_for(*kinds: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda values: values[f"{prefix}kind"] in kinds
+
+    def show_tuning(key: str) -> Callable[[Mapping[str, str]], bool]:
+        """The defaults of a `patroni` check are not those of the hints, so it shows only a value that is set."""
+        return lambda values: show_for(*kinds)(values) or (show_for("patroni")(values) and bool(values[prefix + key]))
 
     kinds = {
         "http": "HTTP",
@@ -211,6 +217,18 @@ def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str
         "systemd": _("systemd unit"),
         "link": _("network link"),
     }
+    patroni = (
+        FormField("patroni", "REST API", example="http://127.0.0.1:8008", required=True, validate=validate_url,
+                  help="The URL of the node's own Patroni. The group follows its leader."),
+        FormField("user", "User", advanced=True, visible_if=show_for("run", "patroni"),
+                  help="The user that runs the command (by default, root), or that of Patroni's REST API."),
+        FormField("password_file", "Password file", advanced=True,
+                  help="Holds that user's password, which a switchover needs."),
+        FormField("ca", "CA file", advanced=True, help="For https. By default, the system's authorities are trusted."),
+        FormField("cert", "Client certificate", advanced=True, help="A file with the certificate and its key."),
+    )  # fmt: skip
+    user = FormField("user", "Run as", advanced=True, visible_if=show_for("run"), help="By default, root.")
+    others = [replace(item, visible_if=item.visible_if or show_for("patroni")) for item in patroni]
     targets = (
         replace(url_field, validate=validate_url),
         FormField("tcp", "Port", example="80", help="[HOST:]PORT that must accept a connection."),
@@ -230,10 +248,14 @@ def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str
                   help="Consecutive successes before it counts as passing."),
     )  # fmt: skip
     fields = [
-        replace(kind_field, kind="choice", choices=(("", _("none")), *kinds.items())),
+        replace(
+            kind_field,
+            kind="choice",
+            choices=(("", _("none")), *kinds.items(), *([("patroni", "Patroni")] if has_patroni else [])),
+        ),
         *(replace(field, required=True, visible_if=show_for(field.key)) for field in targets),
-        *(replace(field, advanced=True, visible_if=show_for(*kinds)) for field in tuning),
-        FormField("user", "Run as", advanced=True, visible_if=show_for("run"), help="By default, root."),
+        *(replace(field, advanced=True, visible_if=show_tuning(field.key)) for field in tuning),
+        *(others if has_patroni else [user]),
     ]
     return [replace(field, key=prefix + field.key) for field in fields]
 

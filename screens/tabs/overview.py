@@ -194,15 +194,16 @@ class OverviewTab(View):
         view = model.build_view(width - GUTTER_WIDTH - 1)  # without the marker and the scrollbar
         node_columns, node_rows = overview.build_node_table(status, view)
         matches = overview.filter_groups(status.groups, view.row_filter)
+        group_lines = overview.count_group_lines(status, matches)
         failover_lines = failover.render_summary(model.failovers, status, view)
         nodes_height, max_groups_height = overview.split_height(
-            height, len(node_rows), len(matches), len(failover_lines)
+            height, len(node_rows), group_lines, len(failover_lines)
         )
         all_rows = len(status.nodes) + sum(1 + len(group.resources) for group in status.groups)
         self._expanded = overview.select_expanded(
             [group for group in status.groups if group.name in matches],
             model.expanded_groups,
-            max_groups_height - 2 - len(matches),
+            max_groups_height - 2 - group_lines,
             expand_all=all_rows + EXPAND_ALL_SPARE_LINES <= self.app.size.height,
         )
         get_past = self.app.outlook.get_recent_past if model.live_source.supports("history") else None

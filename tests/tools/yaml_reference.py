@@ -393,11 +393,17 @@ def _render_check_table() -> str:
         "run": ("command", NO_DEFAULT, "Passes if the command exits with status 0. Quotes work, but there is no shell"),
         "systemd": ("unit", NO_DEFAULT, "Passes if the unit is active"),
         "link": ("interface", NO_DEFAULT, "Passes if the interface is up and has a carrier"),
+        "patroni": (
+            "URL",
+            NO_DEFAULT,
+            "Passes on the leader of [Patroni](../guide/patroni.md). It implies `leader`, and its defaults are "
+            "`interval: 1`, `timeout: 3`, `rise: 1` and `fall: 1`",
+        ),
         "interval": (duration, format_time(check.interval_ns), "The time from the start of one run to the next"),
         "timeout": (duration, "`interval`", "A run that takes longer is killed, and counts as a failure"),
         "rise": (count, str(check.rise), "Consecutive successes after which a failing check passes"),
         "fall": (count, str(check.fall), "Consecutive failures after which a passing check fails"),
-        "user": ("user name", "root", "The user that runs the command of a `run` check"),
+        "user": ("user name", "root", "The user that runs the command of a `run` check, or that of Patroni's REST API"),
         "secrets": (
             "mapping",
             NO_DEFAULT,
@@ -409,6 +415,9 @@ def _render_check_table() -> str:
             "The check passes only on the [leader of a service](../guide/patroni.md), so a failure on the other nodes "
             "is no fault. Only for groups with `all_fail: stop`",
         ),
+        "password_file": ("path", NO_DEFAULT, "For `patroni`, the [secret file](#secrets) with the password of `user`"),
+        "ca": ("path", "the system's", "For `patroni`, the authority of its certificate, which is always verified"),
+        "cert": ("path", NO_DEFAULT, "For `patroni`, a file with a client certificate and its key"),
     }
     return _render_table(KEY_COLUMNS, checks.CHECK_KEYS, rows)
 

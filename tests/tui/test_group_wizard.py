@@ -161,7 +161,7 @@ async def test_form_shows_the_check_of_a_profile_until_the_user_removes_it(
 
 
 @pytest.mark.system
-async def test_patroni_template_keeps_both_checks_on_the_policy_page(
+async def test_patroni_template_keeps_its_check_on_the_policy_page(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running_wizard(tmp_path, monkeypatch) as tui:
@@ -171,7 +171,7 @@ async def test_patroni_template_keeps_both_checks_on_the_policy_page(
         wizard.draft.resources[0].values[ADDRESS_KEY] = "192.168.100.101/24/eth0"
         request = wizard.draft.build_request()
         await tui.click("Policy")
-        await tui.until(lambda: "8008/primary" in tui.text and "8008/health" in tui.text)
+        await tui.until(lambda: "127.0.0.1:8008" in tui.text and "api-password" in tui.text)
         await tui.press("ctrl+r")
         assert (await tui.wait_for_preview()).operation.command == request
         await tui.until(lambda: "loses power" in tui.text)

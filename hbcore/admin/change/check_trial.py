@@ -55,6 +55,7 @@ class _Behavior(Struct, frozen=True):
     target: str
     user: str
     timeout_ns: int
+    tls_files: tuple[str, str]
 
 
 def add_trials(plan: ChangePlan, draft: Changeset) -> ChangePlan:
@@ -135,7 +136,7 @@ def _list_resource_trials(group: GroupDef, old: GroupDef | None, running: Mappin
 
 
 def _get_behavior(check: CheckDef) -> _Behavior:
-    return _Behavior(check.kind, check.target, check.user, check.timeout_ns)
+    return _Behavior(check.kind, check.target, check.user, check.timeout_ns, (check.ca, check.cert))
 
 
 def _names_address(check: CheckDef, ip: str) -> bool:

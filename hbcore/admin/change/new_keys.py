@@ -25,6 +25,7 @@ _YAML_PATHS = (
     "name",
     "pair_watchdog",
     "vm_pauses",
+    "checks/*/patroni",
     "checks/*/secrets",
     "groups/*/id",
     "groups/*/hidden_files",

@@ -21,6 +21,7 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check import preflight
 from hbcore.admin.check.report import check_directory
 from hbcore.admin.doctor.owners import scan_mounts
+from hbcore.admin.doctor.patroni import inspect_patroni
 from hbcore.agents.lookup import AgentPaths, map_units, may_have_other_starter
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.errors import ControlError
@@ -117,6 +118,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         pings=list(config.pings),
         held_groups=list(find_held_groups(config, node, local_ips))[:MAX_ITEMS],
         mounts=scan_mounts(config.groups, root)[:MAX_ITEMS],
+        patroni=list(inspect_patroni(config.groups, root))[:MAX_ITEMS],
     )
     facts = _add_ports(facts, config, status, root)
     return _add_large_ruleset(facts, config)

@@ -13,14 +13,15 @@ import msgspec
 from hbcore.admin.groups.settings import parse_duration
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.health_check import CheckSettings
+from hbcore.config.parsers import patroni_check
 from hbcore.config.parsers.checks import KINDS
 from hbcore.model.config import CheckDef
 from hbcore.redact import MASK, mask_secrets
 
 CheckData = dict[str, str]  # a definition, by key in hbcore.yaml
 CheckChanges = Mapping[str, str]  # values by field of `CheckSettings`; "" restores a default
-TARGET_OPTIONS = "--http, --tcp, --run, --systemd, --link"
-_RUN_KEYS = ("user", "secrets")  # only a command has these
+TARGET_OPTIONS = "--http, --tcp, --run, --systemd, --link, --patroni"
+_KEYS_BY_KIND = {"run": ("user", "secrets"), "patroni": ("user", *patroni_check.KEYS)}  # other kinds lack these
 
 
 def list_changes(given: CheckSettings) -> CheckChanges:
@@ -59,7 +60,7 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
     target = parse_target(changes) or {kind: old[kind] for kind in KINDS if kind in old}
     if not target:
         raise ControlError("check-no-target", options=TARGET_OPTIONS)
-    dropped = KINDS if "run" in target else (*KINDS, *_RUN_KEYS)
+    dropped = {*KINDS, *(key for kind in old.keys() - target.keys() for key in _KEYS_BY_KIND.get(kind, ()))}
     merged = {key: value for key, value in old.items() if key not in dropped}
     for key, value in changes.items():
         if key not in KINDS:
@@ -72,4 +73,5 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
 def describe_check(check: CheckDef, data: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings that the definition `data` of a check spells out, by field of `CheckSettings`."""
     settings = {key: value for key, value in data.items() if key not in (*KINDS, "leader", "secrets")}
-    return {check.kind.value: mask_secrets(check.target)} | settings | ({"leader": "true"} if check.leader else {})
+    leader = {"leader": "true"} if check.leader and "leader" in data else {}
+    return {check.kind.value: mask_secrets(check.target)} | settings | leader

@@ -107,7 +107,7 @@ def list_origins(standby: ActionPlan, status: ClusterStatus) -> dict[str, GroupO
     return {
         move.subject: GroupOrigin(node=move.node, is_held=move.subject in held, pin=tuple(pins.get(move.subject, ())))
         for move in planning.list_moves(standby, status)
-        if move.node and move.node != move.to
+        if move.node and move.node != move.to and not move.is_switchover
     }
 
 

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from msgspec.structs import replace
 
 from hbcore.admin.name_matching import resolve_cluster_group, resolve_name
-from hbcore.admin.roll import readiness
+from hbcore.admin.roll import patroni, readiness
 from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.roll import RollOptions, RollPlan, RollTurn
@@ -40,6 +40,7 @@ async def plan_roll(client: ApiClient, options: RollOptions) -> RollPlan:
     ]
     _require_few_moves(turns, status)
     warnings = [make_message("roll-waits-first", obstacle=obstacle.coded)] if obstacle is not None else []
+    warnings += patroni.list_warnings(status, nodes, reboots=options.reboot)
     for turn in turns:
         if down := _join_names([*turn.manual, *turn.dependents], status):
             warnings.append(make_message("roll-outage-warning", groups=down, node=turn.node))
@@ -179,6 +180,8 @@ def list_moves(plan: ActionPlan, status: ClusterStatus) -> list[PlannedEffect]:
             move = PlannedEffect(kind="move", subject=group.name, node=effect.node, to=effect.to)
             if not is_loss:
                 move = replace(move, outage_ms=effect.outage_ms, is_measured=effect.is_measured)
+            if effect.is_switchover:
+                move = replace(move, message=effect.message)
             moves.setdefault(group.name, move)
     return list(moves.values())
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from hbcore.admin.roll import patroni
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.replicas import format_progress
 from hbcore.api.errors import make_message
@@ -13,7 +14,7 @@ from hbcore.api.schema.status import ClusterStatus, GroupStatus
 
 RESYNCING = "roll-replica-resyncing"
 # These obstacles usually end by themselves, so a roll waits for them instead of refusing.
-TEMPORARY_CODES = (RESYNCING, "roll-replica-not-in-sync", "roll-cluster-busy")
+TEMPORARY_CODES = (RESYNCING, "roll-replica-not-in-sync", "roll-cluster-busy", patroni.NOT_IN_SYNC)
 
 
 def list_services(status: ClusterStatus) -> list[GroupStatus]:
@@ -61,6 +62,7 @@ def _list_cluster_obstacles(status: ClusterStatus, nodes: Collection[str], down:
     if status.pending or status.applying is not None:
         yield make_message("roll-cluster-busy")
     yield from _list_replica_obstacles(status, down)
+    yield from patroni.list_obstacles(status, down)
 
 
 def _list_replica_obstacles(status: ClusterStatus, down: Collection[str]) -> Iterator[Message]:
@@ -112,7 +114,7 @@ def find_new_problem(status: ClusterStatus, known: Collection[str]) -> Message |
 def find_check_obstacle(status: ClusterStatus, node: str, state: TurnState) -> Message | None:
     """Return why a node that has been worked on is not fit to run groups."""
     for group in list_services(status):
-        if group.name in state.passing and group.health.get(node, "passing") != "passing":
+        if group.name in state.passing and group.health.get(node, "passing") not in ("passing", "follower"):
             return make_message("roll-check-fails", group=group.display_name, node=node)
     return None
 

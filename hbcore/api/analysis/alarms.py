@@ -86,6 +86,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("stray-copy",         "group",   "data",          verb="cleanup"),
     Cause("state-unknown",      "group",   "no-failover"),
     Cause("replication",        "group",   "one-copy",      command="drbd status"),
+    Cause("patroni",            "group",   "no-failover",   view="logs"),
     Cause("instances",          "group",   "redundancy"),
     Cause("flapping",           "group",   "redundancy",    verb="cleanup"),
     Cause("slow-stop",          "group",   "later"),
@@ -340,6 +341,7 @@ ALARMS: dict[str, AlarmKind] = {
     "failures-counted":             AlarmKind("service-failed", "warning", "", None),  # not a health problem
     "alarm-failure-ignored":        AlarmKind("failure-ignored", "critical", "group", SOON),
     "alarm-no-leader":              AlarmKind("no-leader", "critical", "group", SOON),
+    "alarm-standby-leader":         AlarmKind("no-leader", "critical", "group", SOON),
     "pcmk-no-primary":              AlarmKind("no-leader", "critical", "", 20.0, "contact"),  # outlasts a switchover
     "pcmk-demoted":                 AlarmKind("no-leader", "warning", "", LATER),
     "pcmk-few-primaries":           AlarmKind("instances", "warning", "", LATER),
@@ -401,6 +403,15 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-drbd-unknown":           AlarmKind("replication", "warning", "group", LATER),
     "alarm-drbd-config":            AlarmKind("replication", "warning", "group", LATER),
     "health-drbd":                  AlarmKind("replication", "warning", "", None, "replica", is_restatement=True),
+    # Patroni
+    "alarm-patroni-blocked":        AlarmKind("patroni", "critical", "group", 20.0),  # outlasts a switchover
+    "alarm-patroni-async":          AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-paused":         AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-no-replica":     AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-member":         AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-watchdog":       AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-unlisted":       AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-unknown":        AlarmKind("patroni", "warning", "group", LATER),
     # Load balancers
     "alarm-no-real-server":         AlarmKind("no-real-server", "critical", "balancer", SOON),
     "alarm-no-real-server-standby": AlarmKind("real-server", "warning", "balancer", LATER),

@@ -70,10 +70,12 @@ SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers", "alarm-split-brain"
 
 _SECONDS = re.compile(r"\d{1,8}(\.\d+)?", re.ASCII)
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
-_REQUESTED_MOVES = ("pinned", "not-home", "standby-here", "leaving", "failback", "omitted")
+_REQUESTED_MOVES = ("pinned", "not-home", "standby-here", "leaving", "failback", "omitted", "switchover")
 _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run", "primary-stops")
 # After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
-_EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES)
+_EXACT_STOP_REASONS = {"", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES} - {"switchover"}
+_SWITCHOVER_CODES = ("asked-switchover", "switchover-abandoned")
+MAX_SWITCHOVER_S = 60.0  # from its request until the leader steps down
 
 _NODE_EVENTS: dict[str, StepKind] = {
     "peer-lost": "lost",
@@ -117,7 +119,7 @@ _GROUP_EVENTS: dict[str, StepKind] = {
 }
 _FAILED_OPERATIONS: dict[str, StepKind] = {"start": "start-failed", "stop": "stop-failed"}
 _ARCHIVED_CODES = frozenset(
-    (*_NODE_EVENTS, *_GROUP_EVENTS, *SPLIT_BRAIN_CODES, "pcmk-fenced", "pcmk-done", "pcmk-failed")
+    (*_NODE_EVENTS, *_GROUP_EVENTS, *SPLIT_BRAIN_CODES, *_SWITCHOVER_CODES, "pcmk-fenced", "pcmk-done", "pcmk-failed")
 )
 
 
@@ -396,6 +398,7 @@ class _Replay:
         self._losses: dict[tuple[str, str], _Loss] = {}  # by (node, reporter)
         self._fence_steps: dict[str, dict[StepKind, OutageStep]] = {}  # the latest of each kind, by node
         self._boots: dict[str, OutageStep] = {}  # the latest, by node
+        self._switchovers: list[ClusterEvent] = []
 
     def convert_events(self, events: Iterable[ClusterEvent]) -> Iterator[OutageStep]:
         """Yield the steps that the events imply, and note the names by which they refer to groups."""
@@ -411,6 +414,8 @@ class _Replay:
                 if event.subject not in self._groups and (title := get_argument(event.coded, "group")):
                     self._titles[event.subject] = title
                 yield _convert_group_event(event)
+            elif code in _SWITCHOVER_CODES:
+                self._switchovers.append(event)
             elif hides_starts(event):
                 yield OutageStep(event.at, "unobserved", event.node, event.subject)
             elif code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
@@ -422,6 +427,8 @@ class _Replay:
 
     def add(self, step: OutageStep) -> None:
         loss = self._losses.get((step.node, step.peer))
+        if step.reason == "not-leader-here" and self._is_switchover_requested(step):
+            step = replace(step, reason="switchover")
         if step.group:
             self._add_group_step(self._get_history(step), step)
         elif step.kind == "lost":
@@ -434,6 +441,12 @@ class _Replay:
             self._boots[step.node] = step
         else:
             self._fence_steps.setdefault(step.node, {})[step.kind] = step
+
+    def _is_switchover_requested(self, step: OutageStep) -> bool:
+        """True if a command has asked the leader to step down, since the group last started."""
+        since = max(step.at - MAX_SWITCHOVER_S, self._get_history(step).owned_since)
+        recent = [event for event in self._switchovers if event.subject == step.group and since <= event.at <= step.at]
+        return bool(recent) and max(recent, key=lambda event: event.at).code == "asked-switchover"
 
     def _get_history(self, step: OutageStep) -> _GroupHistory:
         """Return the history of the step's group.

@@ -164,12 +164,16 @@ def describe_work(plan: RollPlan) -> Message:
 def describe_turn(turn: RollTurn, names: Mapping[str, str]) -> list[Message]:
     """Return a line for each group that a turn affects, or one that says that there is none."""
     lines = [_describe_move("roll-move-placed", move, names) for move in turn.placed]
-    lines += (
-        _describe_move("roll-move" if move.to != move.node else "roll-restart", move, names) for move in turn.moves
-    )
+    lines += (_describe_move(_choose_move_code(move), move, names) for move in turn.moves)
     lines += (make_message("roll-stop-manual", group=names.get(name, name), node=turn.node) for name in turn.manual)
     lines += (make_message("roll-stop-dependent", group=names.get(name, name)) for name in turn.dependents)
     return lines or [make_message("roll-stays-standby" if turn.stays_standby else "roll-idle")]
+
+
+def _choose_move_code(move: PlannedEffect) -> str:
+    if move.is_switchover:
+        return "roll-switchover"
+    return "roll-move" if move.to != move.node else "roll-restart"
 
 
 def _describe_move(code: str, move: PlannedEffect, names: Mapping[str, str]) -> Message:

@@ -75,7 +75,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
         fence_devices=[
             item if current.is_pacemaker else replace(item, checked_at=None) for item in current.fence_devices
         ],
-        checks=[checks.get(_check_key(item)) or replace(item, checked_at=None) for item in current.checks],
+        checks=[checks.get(_check_key(item)) or _stabilize_check(item) for item in current.checks],
         replicas=[_stabilize_replica(item) for item in current.replicas],
     )
 
@@ -135,7 +135,16 @@ def _link_key(link: LinkStatus) -> str:
 
 def _check_key(check: CheckStatus) -> tuple[object, ...]:
     """Identify a check in its current state. Its output may differ with every run, so only the first is kept."""
-    return check.group, check.resource, check.name, check.state, check.since
+    patroni = check.patroni and repr(_stabilize_check(check).patroni)
+    return check.group, check.resource, check.name, check.state, check.since, patroni
+
+
+def _stabilize_check(check: CheckStatus) -> CheckStatus:
+    """Drop what changes with every run. The lag of a replica changes with every write."""
+    if check.patroni is None:
+        return replace(check, checked_at=None)
+    members = [replace(member, lag_bytes=None) for member in check.patroni.members]
+    return replace(check, checked_at=None, patroni=replace(check.patroni, members=members))
 
 
 def _find_changed(previous: Sequence[T], current: Sequence[T], key: Callable[[T], str]) -> list[T]:

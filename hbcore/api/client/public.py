@@ -26,6 +26,7 @@ from hbcore.api.analysis.outages import (
     format_downtime,
     format_expected_downtime,
 )
+from hbcore.api.analysis.patroni import PatroniView, format_lag, format_role, list_patroni_views, view_patroni
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.roll_progress import NodeProgress, RollProgress, describe_outcome, describe_turn, describe_work
@@ -171,6 +172,7 @@ __all__ = [
     "Outage",
     "OutageCollector",
     "OutageStep",
+    "PatroniView",
     "PeerSession",
     "PeerStatus",
     "Period",
@@ -238,9 +240,11 @@ __all__ = [
     "format_downtime",
     "format_expected_downtime",
     "format_instances",
+    "format_lag",
     "format_no_outages",
     "format_progress",
     "format_quorum",
+    "format_role",
     "gather_by_node",
     "get_address",
     "get_check_state",
@@ -267,6 +271,7 @@ __all__ = [
     "list_log_nodes",
     "list_open_risks",
     "list_output_lines",
+    "list_patroni_views",
     "list_recovery_options",
     "list_replica_notes",
     "list_resource_replicas",
@@ -292,4 +297,5 @@ __all__ = [
     "split_parameters",
     "split_settings_lines",
     "split_settings_words",
+    "view_patroni",
 ]

@@ -10,7 +10,7 @@ from typing import Protocol, TypeVar
 
 from msgspec import Struct
 
-from hbcore.api.doctor import owners, rules, service_files, standbys
+from hbcore.api.doctor import owners, patroni, rules, service_files, standbys
 from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import Account, AccountKind, NodeFacts
@@ -99,6 +99,7 @@ async def diagnose_nodes(first: ExaminedNode, peers: Peers) -> list[DoctorFindin
     reached = [peer for peer in peers.values() if isinstance(peer, ExaminedNode)]
     findings = list(rules.diagnose_node(first.facts, reached[0].facts if reached else None))
     findings += await _compare_owners([first, *reached])
+    findings += (finding for node in (first, *reached) for finding in patroni.diagnose_patroni(node.facts))
     for name in first.facts.nodes:
         if name not in (first.facts.node, *peers, *(peer.facts.node for peer in reached)):
             findings.append(rules.make_unchecked(name, "node", "unchecked-node", other=name))

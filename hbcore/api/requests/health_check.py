@@ -13,7 +13,7 @@ Threshold = Annotated[int, Meta(ge=1, le=1000)]
 
 
 class CheckSettings(OptionSet, frozen=True, kw_only=True):
-    """The definition of a health check. Null leaves a setting unchanged. At most one of the first five may be given.
+    """The definition of a health check. Null leaves a setting unchanged. At most one of the first six may be given.
 
     Without a host, a resource's check connects to its group's virtual IP, and a group's check to 127.0.0.1.
 
@@ -23,12 +23,16 @@ class CheckSettings(OptionSet, frozen=True, kw_only=True):
         run: A command line that must exit with 0. It is run without a shell.
         systemd: A unit that must be active.
         link: An interface that must have a carrier.
+        patroni: The URL of Patroni's REST API, which must be the leader. Only for a group.
         interval: The duration between two runs, in seconds or with a unit; "" for the default.
         timeout: The duration after which a run fails; "" for the default.
         rise: The number of consecutive successes after which the check passes.
         fall: The number of consecutive failures after which the check fails.
-        user: The user that runs the command; "" for the default.
+        user: The user that runs the command, or that of Patroni's REST API; "" for the default.
         leader: "true" if the check passes only on the leader of a service such as Patroni. Only for a group.
+        password_file: The secret file with the password for Patroni's REST API.
+        ca: The file with the authority of Patroni's certificate; "" for those of the system.
+        cert: The file with a client certificate for Patroni, and its key.
     """
 
     http: str | None = None
@@ -36,12 +40,16 @@ class CheckSettings(OptionSet, frozen=True, kw_only=True):
     run: str | None = None
     systemd: str | None = None
     link: str | None = None
+    patroni: str | None = None
     interval: str | None = None
     timeout: str | None = None
     rise: Threshold | None = None
     fall: Threshold | None = None
     user: str | None = None
     leader: Literal["true", "false", ""] | None = None
+    password_file: str | None = None
+    ca: str | None = None
+    cert: str | None = None
 
 
 class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):

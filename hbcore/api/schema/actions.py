@@ -53,6 +53,11 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
             return "restart"
         return "reload" if (self.kind, self.to) == ("mode", "reload") else ""
 
+    @property
+    def is_switchover(self) -> bool:
+        """True for a move that follows Patroni's switchover, and that neither an undo nor a roll takes back."""
+        return self.message is not None and self.message.code in ("plan-switchover", "plan-follows-switchover")
+
     def display_subject(self, display_names: Mapping[str, str]) -> str:
         """Return `subject` for display: a group by its name, and a resource of a named group as GROUP/RESOURCE."""
         if self.group:

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from hbcore.api.schema.base import ApiStruct, Message, TextStruct
+from hbcore.api.schema.patroni import PatroniStatus
 from hbcore.messages.coded_text import MessageRef
 from hbcore.messages.short_names import build_short_names
 
@@ -304,12 +305,13 @@ class CheckStatus(TextStruct, frozen=True, kw_only=True):
         group: The `GroupStatus.name` of the group.
         name: The name of the check.
         resource: The resource whose check this is; "" for a check of the group.
-        kind: "http", "tcp", "run", "systemd" or "link".
+        kind: "http", "tcp", "run", "systemd", "link" or "patroni".
         state: It changes only after `rise` or `fall` consecutive results. "unknown" if there is no recent result.
             "follower" if a check with `leader: true` does not pass, which is no fault.
         since: Unix time at which `state` last changed; null if it never has.
         checked_at: Unix time at which the last run ended; null if there has been none.
         output: The outcome of the last run, with the end of a command's output.
+        patroni: What the node's Patroni reports. Null unless `kind` is "patroni".
     """
 
     TEXT_FIELD: ClassVar[str] = "output"
@@ -324,6 +326,7 @@ class CheckStatus(TextStruct, frozen=True, kw_only=True):
     checked_at: float | None = None
     output: str = ""
     output_ref: MessageRef | UnsetType = UNSET
+    patroni: PatroniStatus | None = None
 
 
 class ReplicaStatus(TextStruct, frozen=True, kw_only=True):

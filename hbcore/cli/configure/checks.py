@@ -42,6 +42,10 @@ def resource_check(
 @command
 @argument("group", help="help-group-full-name")
 @_check_options
+@option("--patroni", metavar="URL", help="help-health-check-patroni")
+@option("--password-file", metavar="FILE", help="help-health-check-password-file")
+@option("--ca", metavar="FILE", help="help-health-check-ca")
+@option("--cert", metavar="FILE", help="help-health-check-cert")
 @option("--name", metavar="NAME", help="help-health-check-name")
 @option("--all-fail", type=click.Choice(("keep", "stop")), help="help-group-all-fail")
 @edit_options

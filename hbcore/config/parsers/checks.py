@@ -21,9 +21,10 @@ from urllib.parse import urlsplit
 import yaml
 
 from hbcore.check_url import is_check_url
+from hbcore.config.parsers import patroni_check
 from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.parsers.haresources import parse_unit
-from hbcore.config.parsers.params import parse_secrets
+from hbcore.config.parsers.params import parse_secret_file, parse_secrets
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import (
     ParseFailure,
@@ -39,7 +40,7 @@ from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 from hbcore.suggestions import find_closest
 
 KINDS = tuple(kind.value for kind in CheckKind)
-CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "secrets", "leader")
+CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "secrets", "leader", *patroni_check.KEYS)
 NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 _ENDPOINT_PATTERN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+")
 MAX_CHECKS = 256
@@ -123,6 +124,10 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
         elif key == "user" and kinds[0] is CheckKind.RUN:
             field = key
             parsed = parse_user(value, report)
+        elif key == "password_file" and kinds[0] is CheckKind.PATRONI:
+            field = "secrets"
+            secret = parse_secret_file(key, value, report)
+            parsed = ((secret.name, secret.value),)
         elif key == "secrets":
             field = key
             is_command = kinds[0] is CheckKind.RUN
@@ -137,9 +142,12 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
             fields[field] = parsed
     if len(fields) < len(entries):
         return None
+    location = SourceLocation(report.file, get_line(entries[kinds[0]]))
+    if kinds[0] is CheckKind.PATRONI:
+        return patroni_check.build_definition(name, fields, location, report)
     if "interval_ns" in fields:
         fields.setdefault("timeout_ns", fields["interval_ns"])
-    return CheckDef(name, kinds[0], **fields, location=SourceLocation(report.file, get_line(entries[kinds[0]])))
+    return CheckDef(name, kinds[0], **fields, location=location)
 
 
 def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int | ParseFailure]:
@@ -156,6 +164,10 @@ def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int
     if key == "leader":
         value = parse_bool(word)
         return key, make_failure("yaml-not-boolean", key=key) if isinstance(value, ParseFailure) else value
+    if kind is CheckKind.PATRONI:
+        return patroni_check.parse_setting(key, word)
+    if key in patroni_check.KEYS:
+        return key, make_failure("patroni-key-unused", kind=kind)
     if key == "user":
         return key, make_failure("check-user-unused", kind=kind)
     return "target", _TARGET_PARSERS[kind](word)

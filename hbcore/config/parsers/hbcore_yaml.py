@@ -78,6 +78,7 @@ from hbcore.model.config import (
     AlertTarget,
     AllFail,
     CheckDef,
+    CheckKind,
     FenceDevice,
     GuardMode,
     Hook,
@@ -355,7 +356,9 @@ def _check_all_fail(options: GroupOptions, checks_node: yaml.Node | None, report
         return
     if all_fail.word != AllFail.STOP:
         report.error(all_fail.line or get_line(checks_node), "leader-check-needs-stop", group=options.group)
-    elif all(check.leader for check in options.checks):
+    elif (patroni_count := sum(check.kind is CheckKind.PATRONI for check in options.checks)) > 1:
+        report.error(get_line(checks_node), "patroni-checks-several", group=options.group)
+    elif not patroni_count and all(check.leader for check in options.checks):  # Patroni reports a broken follower
         report.warning(get_line(checks_node), "leader-check-alone", group=options.group)
 
 

@@ -17,6 +17,7 @@ from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
 from hbcore.config.mounts import find_mount_point, is_writable_local_mount
 from hbcore.daemon.api import alarm_summary, replicas
+from hbcore.daemon.api.patroni_alarms import add_patroni_alarms
 from hbcore.daemon.api.reasons import (
     build_reason_args,
     describe_maintenance,
@@ -111,6 +112,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     _add_ping_alarms(state, now_ns, alarm)
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
+    add_patroni_alarms(state, inputs.checks, alarm)
     for name, event in inputs.split_brains.items():
         alarms.append(make_alarm(SPLIT_BRAIN_CODE, event.coded, event.at, name, node=state.node_name))
     for director in inputs.directors.values():
@@ -555,13 +557,15 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Rais
     standbys = [node for node in failing if node != serving and not state.is_standby(node)]
     if serving in failing:
         alarm("alarm-check-active", name, group=display_name, node=serving)
-    if not serving and health.is_barred_everywhere(state, group, now_ns):
+    leaders = [node for node in live if results[node] is CheckHealth.PASSING and group.definition.follows_leader]
+    if not serving and leaders and all(map(state.is_standby, leaders)):
+        alarm("alarm-standby-leader", name, group=display_name, node=leaders[0])
+    elif not serving and health.is_barred_everywhere(state, group, now_ns):
         code = "alarm-no-leader" if group.definition.follows_leader else "alarm-check-stopped"
         barred = [node for node in live if not state.is_standby(node)]
         alarm(code, name, group=display_name, nodes=abbreviate_names(barred))
     elif standbys:
         alarm("alarm-check-standby", name, group=display_name, nodes=abbreviate_names(standbys))
-    leaders = [node for node in live if results[node] is CheckHealth.PASSING and group.definition.follows_leader]
     # In a switchover, the new leader's check may run before the old one's.
     if len(leaders) > 1 and not health.is_settling(state, group, now_ns):
         alarm("alarm-several-leaders", name, group=display_name, nodes=abbreviate_names(leaders))

@@ -10,6 +10,7 @@ import asyncio
 import dataclasses
 import time
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
@@ -50,12 +51,15 @@ from hbcore.api.schema.replication import ExpectChangeParams, ForecastParams
 from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
+from hbcore.daemon.api import switchover
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.joining import await_join, must_await_join
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.reasons import explain_awaited_proof
 from hbcore.daemon.api.refusals import build_command, build_step_args, describe_refusal, explain_blocker
+from hbcore.daemon.api.switchover import SwitchoverPlan
+from hbcore.daemon.api.switchover_run import SwitchoverRunner
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
@@ -139,10 +143,12 @@ class DaemonBackend:
         directors: DirectorSupervisor,
         history: HistoryStore,
         migration: MigrationMonitor | None = None,
+        switchovers: SwitchoverRunner | None = None,
     ) -> None:
         self.drbd: DrbdDriver | None = None  # set once a group uses DRBD
         self.steps = ChangeSignal()  # the daemon announces each step of the engine
         self._migration = migration
+        self._switchovers = switchovers
         self._directors = directors
         self._history = history
         self._engine = engine
@@ -245,7 +251,7 @@ class DaemonBackend:
     async def plan_action(self, action: Action) -> ActionPlan:
         return (await self._plan(action))[1]
 
-    async def _plan(self, action: Action) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
+    async def _plan(self, action: Action) -> tuple[CommandPlan | SwitchoverPlan | Repetition | None, ActionPlan]:
         """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
         if must_await_join(self._engine.state, action) and not await await_join(self._engine):
             refusal = make_message(NOT_JOINED, node=self._engine.state.node_name)
@@ -259,7 +265,8 @@ class DaemonBackend:
             held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         disk_alarms = await self._fetch_disk_alarms() if action.verb in DISPLACING_VERBS else []
         strays = await self._fetch_groups_with_stray_copies() if action.verb in CLEARING_VERBS else set()
-        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held, strays)
+        view = await self._fetch_patroni_view(action)
+        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held, strays, view)
         starts = plan.expected if isinstance(plan, CommandPlan) else ()
         warnings = [
             Message(code=alarm.code, text=alarm.text, text_ref=alarm.text_ref)
@@ -267,6 +274,12 @@ class DaemonBackend:
             if (alarm.subject, alarm.node) in starts
         ]
         return plan, replace(api_plan, warnings=[*api_plan.warnings, *warnings])
+
+    async def _fetch_patroni_view(self, action: Action) -> ClusterStatus | None:
+        """Return the merged view if the plan may depend on the replicas of a Patroni cluster."""
+        has_patroni = any(group.patroni_check for group in self._engine.state.config.groups)
+        is_needed = has_patroni and action.verb in (*switchover.VERBS, CommandVerb.IF_OFF)
+        return await self.get_full_status() if is_needed else None
 
     async def _fetch_disk_alarms(self) -> list[Alarm]:
         """Return the alarms of disks that are in use on a standby, where a start of their group would fail.
@@ -317,8 +330,13 @@ class DaemonBackend:
         return {peer.status.node: _needs_cleanup(peer.status, command.group) for peer in peers}
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = (), strays: Container[str] = ()
-    ) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
+        self,
+        action: Action,
+        peer_failures: Mapping[str, bool],
+        held: Collection[str] = (),
+        strays: Container[str] = (),
+        patroni_view: ClusterStatus | None = None,
+    ) -> tuple[CommandPlan | SwitchoverPlan | Repetition | None, ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
             return None, self._plan_acknowledgment(action)
@@ -328,7 +346,11 @@ class DaemonBackend:
         state = self._engine.state
         now_ns = clock.now_ns()
         plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
-        plan = planner.revise_cleanup(plan, peer_failures)
+        is_busy = self._switchovers is not None and self._switchovers.is_busy
+        revised = switchover.revise_plan(state, plan, patroni_view, now_ns, is_busy=is_busy)
+        if isinstance(revised, SwitchoverPlan):
+            return revised, self._to_api_plan(action, revised.preview, held)
+        plan = planner.revise_cleanup(revised, peer_failures)
         if command.group in strays and plan.list_subjects(CleanupOverride):
             warning = ("cleanup-ends-alarm", (("group", command.group),))
             plan = replace(plan, warnings=(*plan.warnings, warning), level=CONSENT_LEVEL)
@@ -375,16 +397,25 @@ class DaemonBackend:
             return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))
         if isinstance(plan, Repetition):
             self._last_ticket += 1
-            self._repetitions[self._last_ticket] = plan
-            if len(self._repetitions) > planner.MAX_PENDING_COMMANDS:
-                del self._repetitions[min(self._repetitions)]
+            self._submit(self._last_ticket, _to_engine_actor(action, actor), plan)
             return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
         api_plan = refuse_unless_confirmed(api_plan, action)
         if api_plan.refusal is not None:
             return ActionResponse(accepted=False, plan=api_plan)
         self._last_ticket += 1
-        self._step(events.CommandReceived(self._last_ticket, plan, _to_engine_actor(action, actor)))
+        self._submit(self._last_ticket, _to_engine_actor(action, actor), plan)
         return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
+
+    def _submit(self, ticket: int, actor: events.Actor, plan: CommandPlan | SwitchoverPlan | Repetition) -> None:
+        if isinstance(plan, CommandPlan):
+            self._step(events.CommandReceived(ticket, plan, actor))
+        elif isinstance(plan, Repetition):
+            self._repetitions[ticket] = plan
+            if len(self._repetitions) > planner.MAX_PENDING_COMMANDS:
+                del self._repetitions[min(self._repetitions)]
+        else:
+            assert self._switchovers is not None, "a backend with a `patroni` check has one"
+            self._switchovers.start(ticket, plan, actor, partial(self._submit, ticket, actor))
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait until a submitted command has taken effect or has failed, for at most `timeout_s`."""
@@ -407,6 +438,7 @@ class DaemonBackend:
 
     def _get_result(self, ticket: int) -> SettleResult:
         now_ns = clock.now_ns()
+        progress = self._switchovers.progress.get(ticket) if self._switchovers else None
         if (command := self._engine.pending_commands.get(ticket)) is not None:
             done, ok, unmet = bool(command.finished_ns), bool(command.done_ns), command.unmet
             elapsed_ns = (command.finished_ns or now_ns) - command.started_ns
@@ -415,9 +447,14 @@ class DaemonBackend:
             unmet = repetition.find_unmet(self._engine.state, now_ns)
             done, ok = not unmet or any(condition.final for condition in unmet), not unmet
             elapsed_ns = now_ns - repetition.conditions[0].started_ns
+        elif progress is not None and not progress.done_ns:
+            done, ok, unmet = progress.unmet.final, False, [progress.unmet]
+            elapsed_ns = now_ns - progress.started_ns
         else:
             unknown = make_message("no-such-command-id", command_id=str(ticket))
             return SettleResult(done=True, ok=False, messages=[unknown])
+        if progress is not None and progress.done_ns:
+            elapsed_ns += progress.done_ns - progress.started_ns
         messages = [self._describe_unmet(condition, now_ns) for condition in unmet]
         return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
 

@@ -160,7 +160,7 @@ MESSAGES: dict[str, str] = {
     "help-health-check-timeout": "time after which a run fails (default: the interval)",
     "help-health-check-fall": "consecutive failures before the check fails (default: 2)",
     "help-health-check-rise": "consecutive successes before it passes again (default: 2)",
-    "help-health-check-user": "run the command of --run as this user",
+    "help-health-check-user": "run the command of --run as this user, or log in to Patroni with this name",
     "help-health-check-remove": "remove the check",
     "help-health-check-force": "do not try a new health check first; if it fails, its service is restarted or moved",
     "help-health-check-name": "name of the check (default: GROUP-KIND); needed for several checks of one kind, or to "

@@ -1,25 +1,18 @@
-"""Follow the recipes for PostgreSQL, MariaDB, DRBD and Patroni, and judge each failover with an SQL client."""
+"""Follow the recipes for PostgreSQL, MariaDB and DRBD, and judge each failover with an SQL client."""
 
 from __future__ import annotations
 
-import json
-import re
 import shlex
-import shutil
-import subprocess
-import sys
 import time
-from functools import partial
 from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.containers import VIP, Container
+from tests.support.cluster.containers import VIP
 from tests.support.cluster.guests import boot_guests, create_disk_image
 from tests.support.cluster.queries import until
 from tests.support.cluster.recipe import NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster
 from tests.support.cluster.storage_recipe import Writer, attach_disk, check_failovers, create_fenced_pair
-from tests.support.guides import read_recipe
 from tests.support.processes.questions import PASSWORD
 
 pytestmark = NEEDS_CLEAN_SYSTEMS
@@ -28,7 +21,6 @@ PSQL = f"env PGPASSWORD={PASSWORD} psql -At -h {VIP}"
 MARIADB = f"env MYSQL_PWD={PASSWORD} mariadb --skip-column-names -h {VIP} -u app app -e"
 INSERT = "INSERT INTO ledger VALUES ($record)"
 SELECT = "SELECT * FROM ledger"
-PATRONICTL = "patronictl -c /etc/patroni/config.yml"
 READ_POSTMASTER = "head -n 1 /var/lib/postgresql/15/main/postmaster.pid"
 # A small database recovers in a moment, so this cannot afford to start a process for each look.
 PAUSE_RECOVERY = f"""
@@ -51,25 +43,6 @@ def create_writer(cluster: RecipeCluster, sql_command: str, outage_limit_s: floa
     cluster.client.run(f"{sql_command} 'CREATE TABLE ledger (record int)'")
     write = f'timeout 1 {sql_command} "{INSERT}"'
     return Writer(cluster, write, f"{sql_command} '{SELECT}'", outage_limit_s)
-
-
-def find_patroni_roles(node: Container) -> set[str]:
-    """Return the roles of the members on which PostgreSQL runs."""
-    members = json.loads(node.run(f"{PATRONICTL} list --format json", check=False) or "[]")
-    return {member["Role"] for member in members if member["State"] in ("running", "streaming")}
-
-
-def provide_wheels(cluster: RecipeCluster, script: str, directory: Path) -> None:
-    """Download what the script installs with pip, and let the nodes find it. They cannot reach a package index."""
-    (requirement,) = re.findall(r"pip install '(.+)'", script)
-    subprocess.run([sys.executable, "-m", "pip", "wheel", "-q", "--wheel-dir", directory, requirement], check=True)
-    for node in cluster.nodes.values():
-        shutil.copytree(directory, node.path("/root/wheels"))
-        node.path("/etc/pip.conf").write_text("[global]\nno-index = true\nfind-links = /root/wheels\n")
-
-
-def wait_patroni(node: Container) -> None:
-    until(lambda: find_patroni_roles(node) == {"Leader", "Sync Standby", "Replica"}, WAIT_S, 2)
 
 
 def check_slow_recovery(cluster: RecipeCluster, writer: Writer) -> None:
@@ -134,31 +107,3 @@ def test_database_on_drbd_loses_no_row(two_nodes: RecipeCluster, tmp_path: Path)
         cluster.run_section("drbd.md", "Set it up")
         assert "saved" in cluster.run_section("drbd.md", "Test it").split()
         check_failovers(cluster, rack, create_writer(cluster, MARIADB, outage_limit_s=60), "db", "mariadb")
-
-
-def test_address_follows_patroni_and_no_row_is_lost(three_nodes: RecipeCluster, tmp_path: Path) -> None:
-    cluster = three_nodes
-    node1 = cluster.nodes["node1"]
-    (install,) = read_recipe("patroni.md", "What you need")
-    provide_wheels(cluster, install.script, tmp_path / "wheels")
-    cluster.run_step(install)
-    start_patroni, add_address = read_recipe("patroni.md", "Set it up")
-    # A container has no watchdog. Patroni's driver for tests writes its requests to an ordinary file instead.
-    script = start_patroni.script.replace("mode: required", "mode: required, driver: testing")
-    cluster.run_step(start_patroni._replace(script=f"touch /dev/watchdog\n{script}"))
-    wait_patroni(node1)
-    cluster.run_step(add_address)
-    leader = cluster.find_owner(VIP)
-    assert "timeout=15" in leader.run("cat /dev/watchdog"), "the reset must come before the leader's ttl ends"
-    cluster.run_section("patroni.md", "Test it")
-    assert cluster.find_owner(VIP) is not leader
-    writer = create_writer(cluster, f"{PSQL} -U postgres -c", outage_limit_s=40)
-
-    wait_patroni(node1)
-    leader = cluster.find_owner(VIP)
-    assert writer.check_fault("a switchover", partial(node1.run, f"{PATRONICTL} switchover --force")) is not leader
-    wait_patroni(node1)
-    writer.check_fault("a kill", partial(cluster.find_owner(VIP).run, "pkill -KILL -x postgres"))
-    wait_patroni(node1)
-    cluster.wait_healthy()
-    writer.check_fault("a power loss", cluster.find_owner(VIP).power_off)

@@ -1,4 +1,4 @@
-"""A virtual IP follows real Patroni, with etcd and PostgreSQL, configured as in its recipe and its guide.
+"""A virtual IP follows real Patroni on three servers, with the `http` checks of the recipe of release 1.0.0.
 
 The lab's ARP observer tells where the address is, and PostgreSQL's log when a node was promoted. For a longer run, set
 HBTUI_PATRONI_SWITCHOVERS and HBTUI_PATRONI_POWER_LOSSES. `pytest -s` shows the measured delays.
@@ -31,8 +31,15 @@ pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.needs("patron
 
 SWITCHOVERS = int(os.environ.get("HBTUI_PATRONI_SWITCHOVERS", "2"))
 POWER_LOSSES = int(os.environ.get("HBTUI_PATRONI_POWER_LOSSES", "1"))
-GUIDE = (ROOT / "docs/guide/patroni.md").read_text()
-FILES: dict[str, str] = dict(re.findall(r"^```\w+\n# /etc/\S+/(\S+)\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL))
+HBCORE_YAML = """schema: 1
+profile: vm
+checks:
+  pg-leader: {http: "http://127.0.0.1:8008/primary", interval: 1, timeout: 3, rise: 1, fall: 1, leader: true}
+  pg-http: {http: "http://127.0.0.1:8008/health", interval: 1, timeout: 3, rise: 1}
+groups:
+  192.168.100.100: {name: pg, checks: [pg-leader, pg-http], all_fail: stop}
+"""
+FILES = {"haresources": f"node1 {VIP}/24/eth0\n", "hbcore.yaml": HBCORE_YAML}
 # Each of the recipe's shell variables becomes a placeholder with its name.
 RECIPE = (ROOT / "docs/recipes/patroni.md").read_text().replace("$", "")
 FILES.update(re.findall(r"^cat >/etc/\S+/(\S+) <<END\n(.*?)^END", RECIPE, re.MULTILINE | re.DOTALL))

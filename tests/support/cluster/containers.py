@@ -275,6 +275,25 @@ class Container:
         process = self._process
         return process is not None and process.poll() is not None
 
+    @contextmanager
+    def pause(self) -> Iterator[None]:
+        """Freeze all processes and drop all packets, as when a hypervisor pauses a virtual machine."""
+        (self._cgroup / "cgroup.freeze").write_text("1")
+        try:
+            with self.cut_link():
+                yield
+        finally:
+            (self._cgroup / "cgroup.freeze").write_text("0")
+
+    @contextmanager
+    def cut_link(self) -> Iterator[None]:
+        """Drop all of the node's packets. Its interface keeps its carrier."""
+        self._network.run(f"ip link set {self._port} nomaster")
+        try:
+            yield
+        finally:
+            self._network.run(f"ip link set {self._port} master br0")
+
     def shut_down(self) -> None:
         """Stop all services in order, as for a reboot. The container is off afterwards."""
         assert self._process is not None

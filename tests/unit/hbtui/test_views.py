@@ -32,6 +32,7 @@ from hbtui.views.glyphs import ASCII, UNICODE, GlyphName, Glyphs, get_node_style
 from hbtui.views.rows import Cell, Row, ViewContext, is_displaced
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
+from tests.support.daemon.patroni import build_report
 from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, degraded_status, healthy_status, large_status
 from tests.support.tui.shop import lose_first_node, shop_status
 
@@ -210,6 +211,22 @@ def test_pacemaker_address_is_never_taken_from_the_detail() -> None:
         )
         text = group_rows(msgspec.structs.replace(status, groups=[group]))[0].text
         assert address in text and "10.0.0.9" not in text
+
+
+def test_patroni_members_and_the_outlook_stand_below_their_group() -> None:
+    status = shop_status(groups=1)
+    group = msgspec.structs.replace(status.groups[0], prefer=["node1", "node2"])
+    checks = [
+        CheckStatus(node=node, group=group.name, name="pg", patroni=build_report(node, "node1"))
+        for node in group.prefer
+    ]
+    status = msgspec.structs.replace(status, groups=[group], checks=checks)
+    assert [" ".join(row.text.split()) for row in group_rows(status)[1:]] == [
+        "node1 leader",
+        "node2 sync replica lag 2.0 KiB",
+        "a failover would lose no commit",
+    ]
+    assert overview.count_group_lines(status, [group.name]) == 4
 
 
 def test_cached_rows_follow_the_uptime_and_the_check() -> None:

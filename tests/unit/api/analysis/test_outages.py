@@ -305,3 +305,20 @@ def test_group_without_a_name_keeps_its_outage_across_a_new_first_resource() -> 
         ("restart", 100.0, 102.0, False),
         ("restart", 200.0, 203.0, False),
     ]
+
+
+@pytest.mark.parametrize(
+    ("requests", "cause"),
+    [
+        ([(98.0, "asked-switchover")], "move"),
+        ([(90.0, "asked-switchover"), (91.0, "switchover-abandoned")], "failure"),
+        ([(20.0, "asked-switchover")], "failure"),
+        ([], "failure"),
+    ],
+)
+def test_change_of_leader_is_planned_only_if_a_command_has_asked_for_it(
+    requests: list[tuple[float, str]], cause: str
+) -> None:
+    change = [event(100.0, "node1", "group-stopping", why="not-leader-here"), event(101.0, "node2", "group-started")]
+    events = [STARTED, *(event(at, "node2", code) for at, code in requests), *change]
+    assert summarize(events, RUNNING) == [(cause, 100.0, 101.0, True)]
