@@ -77,7 +77,7 @@ from hbcore.model.timing import compute_lease_timing
 
 MAX_EVALUATION_ROUNDS = 6  # upper bound on the rounds needed to settle in one step
 GROUP_EVENTS = (OperationFinished, AddressObserved, ProbeFinished)  # these concern specific groups only
-# These do not wake idle groups by themselves: any effect on all groups shows in idle_groups.shared_inputs().
+# These do not wake idle groups by themselves: any effect on all groups shows in `idle_groups.SharedInputs`.
 ROUTINE_EVENTS = (
     *GROUP_EVENTS,
     HeartbeatReceived,
@@ -244,7 +244,7 @@ class Engine:
 
     def _reset_caches(self) -> None:
         """Clear the values kept only to avoid re-evaluation, so that the next step evaluates every group."""
-        self._shared_inputs: object = None
+        self._shared_inputs: idle_groups.SharedInputs | None = None
         self._cluster_fingerprint: object = None
         self._group_fingerprints: dict[str, object] = {}
         self._snapshots: dict[str, node_report.GroupSnapshot] = {}
@@ -365,14 +365,14 @@ class Engine:
     ) -> tuple[list[Group], list[Group]]:
         """Return the groups that cannot be skipped in this step ("awake"), and the subset that must be evaluated.
 
-        A group is awake if it has pending work or is named in `affected`. A non-routine event, or a change in the
-        inputs common to all groups, wakes every group. If all events concern specific groups, only those are evaluated.
+        A group is awake if it has pending work or is named in `affected`. A changed input wakes the groups that it
+        concerns, and a non-routine event wakes all. If all events concern specific groups, only those are evaluated.
         """
-        shared_inputs = idle_groups.shared_inputs(self.state, now_ns)
-        if shared_inputs != self._shared_inputs or not all(isinstance(event, ROUTINE_EVENTS) for event in events):
-            self._shared_inputs = shared_inputs
+        previous = self._shared_inputs if all(isinstance(event, ROUTINE_EVENTS) for event in events) else None
+        self._shared_inputs = idle_groups.collect_inputs(self.state, now_ns)
+        if self._shared_inputs != previous:
             planner.apply_clear_overrides(self.state, now_ns)
-            for group in self.state.groups.values():
+            for group in idle_groups.list_affected(self.state, previous, self._shared_inputs):
                 group.idle_until_ns = 0
         awake = dependents.include_related(self.state, self._awake_groups(affected, now_ns))
         if all(isinstance(event, GROUP_EVENTS) for event in events):

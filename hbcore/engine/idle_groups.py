@@ -7,36 +7,57 @@ it. tests/sim/test_idle_groups.py compares the outcome with that of an engine th
 
 from __future__ import annotations
 
+from msgspec import Struct
+from msgspec.structs import replace
+
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.quorum import two_way_peers
+from hbcore.engine.operator.overrides import GROUP_KINDS
 from hbcore.engine.policy import health
 from hbcore.engine.policy.placement import FAILBACK_WAITS, choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeReport, OwnershipState, Proposal
+from hbcore.model.override import Override
 
 # Idle groups are still evaluated, all in the same step, at every multiple of this interval.
 RECHECK_INTERVAL_NS = 2 * SECOND
 _HEALTHY_CONNECTIVITY = (Connectivity.OK, Connectivity.NONE)
 
 
-def shared_inputs(state: EngineState, now_ns: int) -> object:
-    """Return a comparable summary of the inputs common to all groups. Any change to it wakes every group."""
+class SharedInputs(Struct, frozen=True):
+    """The inputs that change without an event for a particular group.
+
+    Attributes:
+        common: A comparable summary of those that concern every group.
+        overrides: All overrides, as they are stored.
+        reports: The latest report of each peer.
+    """
+
+    common: object
+    overrides: tuple[Override, ...]
+    reports: list[NodeReport]
+
+
+def collect_inputs(state: EngineState, now_ns: int) -> SharedInputs:
     peers_on_time = all(not peer.is_late(now_ns) for peer in state.peers.values())
-    peers = [(peer.state(now_ns), peer.is_late(now_ns), peer.change_count) for peer in state.peers.values()]
+    peers = [
+        (peer.state(now_ns), peer.is_late(now_ns), peer.incarnation, peer.last_header is None)
+        for peer in state.peers.values()
+    ]
     checks = [
         (check.connectivity(now_ns), check.is_steady(now_ns), now_ns < check.overdue_at_ns(peer_heard=peers_on_time))
         for check in state.connectivity.values()
     ]
     running_nodes = [state.running_node(name, now_ns) for name in state.constraint_index.referenced]
     dependents = (state.groups[name] for names in state.constraint_index.dependents.values() for name in names)
-    return (
+    common = (
         peers,
         running_nodes,
         [(group.phase, group.lifecycle.failed, group.fault_since_ns) for group in dependents],
-        state.overrides.digest(),
+        state.overrides.is_lost,
         state.membership.leaving,
         state.membership.refused,
         state.pulse.guard_error,
@@ -44,6 +65,49 @@ def shared_inputs(state: EngineState, now_ns: int) -> object:
         state.config_sync.mismatch,
         checks,
     )
+    return SharedInputs(common, state.overrides.all(), [peer.report for peer in state.peers.values()])
+
+
+def list_affected(state: EngineState, old: SharedInputs | None, new: SharedInputs) -> list[Group]:
+    """Return the groups that must wake because the inputs have changed. All do if `old` is None.
+
+    Every node reports on every group. If each changed report woke them all, moving one group would cost the cluster
+    an evaluation for each group and each pair of nodes.
+    """
+    groups = list(state.groups.values())
+    if old is None or old.common != new.common:
+        return groups
+    overrides = set(old.overrides) ^ set(new.overrides)
+    reports = [(before, after) for before, after in zip(old.reports, new.reports, strict=True) if before != after]
+    if any(item.kind not in GROUP_KINDS for item in overrides) or any(_concerns_all(state, *pair) for pair in reports):
+        return groups
+    subjects = {item.subject for item in overrides}
+    wire_ids = {entry.group for before, after in reports for entry in set(before.groups) ^ set(after.groups)}
+    names = {
+        group.name
+        for group in groups
+        if group.wire_id in wire_ids
+        or state.overrides.identities.get(group.name) in subjects
+        or group.is_removed  # it has no ID
+        or group.replicas  # they can be shared between groups
+    }
+    constrained = {*state.constraint_index.influences, *state.constraint_index.referenced}
+    if names & constrained:
+        names |= constrained
+    # Overrides are sent in turns, for as long as the digests differ. That takes the steps of a group that is awake.
+    return [group for group in groups if group.name in names] or groups[:1]
+
+
+def _concerns_all(state: EngineState, before: NodeReport, after: NodeReport) -> bool:
+    """True if a change of a peer's report can affect the groups whose own entries are unchanged.
+
+    The peer's overrides matter only once they are merged. A group that waits for the nodes to agree on them is not
+    idle. A peer with an older version is judged by all its entries together (`exclusion.is_idle_and_outdated`).
+    """
+    rest = [
+        replace(report, groups=(), overrides=(), overrides_digest=0, proposal=Proposal()) for report in (before, after)
+    ]
+    return rest[0] != rest[1] or after.config_version.number < state.config.version.number
 
 
 def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: int) -> int:

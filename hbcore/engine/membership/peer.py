@@ -457,7 +457,7 @@ class PeerView(Struct):
 
     def group_history(self, wire_id: int) -> PeerGroupHistory:
         """Return the peer's history for a group, creating it on first use."""
-        return self.group_histories.setdefault(wire_id, PeerGroupHistory())
+        return self.group_histories.get(wire_id) or self.group_histories.setdefault(wire_id, PeerGroupHistory())
 
     def group_report(self, wire_id: int) -> GroupReport | None:
         """Return the peer's latest report on a group, or None if it does not know the group."""

@@ -61,7 +61,8 @@ class OverrideSet:
         self._overrides: dict[tuple[OverrideKind, str], Override] = {
             (override.kind, override.subject): override for override in overrides if is_valid_name(override.subject)
         }
-        self._digest: int | None = None
+        self._digest: int | None = None  # this and the next are computed on demand, and dropped by any change
+        self._sorted: tuple[Override, ...] | None = None
         self._groups: tuple[GroupDef, ...] = ()
         self.identities: dict[str, str] = {}
 
@@ -88,7 +89,9 @@ class OverrideSet:
 
     def all(self) -> tuple[Override, ...]:
         """Return all overrides, including tombstones, sorted by kind and subject."""
-        return tuple(sorted(self._overrides.values(), key=lambda override: (override.kind.get_tag(), override.subject)))
+        if self._sorted is None:
+            self._sorted = tuple(sorted(self._overrides.values(), key=lambda item: (item.kind.get_tag(), item.subject)))
+        return self._sorted
 
     @property
     def max_version(self) -> int:
@@ -97,6 +100,11 @@ class OverrideSet:
 
     def get(self, kind: type[_Record], subject: str) -> _Record | None:
         """Return the override of this kind for `subject`, or None if it is not set."""
+        # A step asks this for each group and node, and nearly always finds nothing. That case makes no further call.
+        if (kind, subject) not in self._overrides and (
+            kind not in GROUP_KINDS or self.identities.get(subject) == subject
+        ):
+            return None
         override = self.get_entry(kind, subject)
         return override if isinstance(override, kind) else None
 
@@ -146,7 +154,7 @@ class OverrideSet:
             by=override.by[:MAX_NAME],
             reason=override.reason[:MAX_REASON],
         )
-        self._digest = None
+        self._digest = self._sorted = None
 
     def _next_version(self, override: Override, now_s: int) -> int:
         """Return the version for a new value, which normally outranks every override that this node has seen.
@@ -205,7 +213,7 @@ class OverrideSet:
             ):
                 continue
             self._overrides[key] = override
-            self._digest = None
+            self._digest = self._sorted = None
             accepted.append(override)
         if any(override.kind is IdentityOverride for override in accepted):
             self.identities = resolve_identities(self._groups, self._overrides.values())
