@@ -282,7 +282,7 @@ class HbApp(BaseApp):
         cost of painting does not grow with the size of the cluster.
         """
         self._has_new_data = True
-        source = self.model.live_source
+        source = self.model.selected_source
         store = self.model.store
         counts = store.event_count, store.outages.step_count
         data = (source.target, source.phase, source.reason, source.received_at, counts)

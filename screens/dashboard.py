@@ -173,7 +173,8 @@ class Dashboard(Screen[None]):
         self.demo_bar.paint()
 
     def _get_header_state(self) -> object:
-        source = self.model.source
+        # This runs on every tick, and needs no merged view.
+        source = self.model.selected_source if self.model.history_point is None else self.model.source
         return int(time.time() // 60), source.target, header.describe_freshness(source, self.model.clock())
 
     def paint(self) -> None:

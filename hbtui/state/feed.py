@@ -199,7 +199,7 @@ class StatusFeed:
             case StatusUpdate():
                 source.phase = "live"
                 model.store.publish(source.target, update.status, update.received_at)
-                is_displayed = source.target == model.live_source.target
+                is_displayed = source.target == model.selected_source.target
                 model.store.outages.observe(update.status, primary=is_displayed)
                 if is_displayed and self._discovers:
                     self._discover_nodes(update.status.nodes)
@@ -248,7 +248,7 @@ class StatusFeed:
         for node in sorted(missing):
             self._add_peer_session(node, entry)
         discovered = self._list_discovered()
-        displayed = self._model.live_source
+        displayed = self._model.selected_source
         standbys = [source for source in discovered if source.phase == "live" and source.age(now) < source.max_age_s]
         standbys = sorted(standbys, key=lambda source: not source.is_quorate)[:STANDBY_SESSIONS]
         for source in discovered:
@@ -271,7 +271,7 @@ class StatusFeed:
             list_routes,
             tool=TOOL_NAME,
             role=entry.role,
-            get_cluster=lambda: status.cluster if (status := self._model.live_source.status) else "",
+            get_cluster=lambda: status.cluster if (status := self._model.selected_source.status) else "",
             host_key_prompt=partial(self._check_host_key, node) if self._prompt_host_key is not None else None,
             is_witness=self._nodes[node].witness,
         )

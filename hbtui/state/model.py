@@ -114,12 +114,17 @@ class AppModel(Struct):
         )
 
     @property
+    def selected_source(self) -> StatusSource:
+        """The connection that is on screen, with its own status. Unlike `live_source`, this merges nothing."""
+        source = self.store.select_source(self.clock())
+        assert source is not None, "the model always has a target"
+        return source
+
+    @property
     def live_source(self) -> StatusSource:
         """A copy of the connection that is on screen, with the current merged view even in the history view."""
-        now = self.clock()
-        source = self.store.select_source(now)
-        assert source is not None, "the model always has a target"
-        return msgspec.structs.replace(source, status=self.store.merge_view(source, now))
+        source = self.selected_source
+        return msgspec.structs.replace(source, status=self.store.merge_view(source, self.clock()))
 
     @property
     def _reported_events(self) -> Sequence[ClusterEvent]:
@@ -166,7 +171,7 @@ class AppModel(Struct):
 
     @property
     def stale(self) -> bool:
-        return not self.source.is_fresh(self.clock())
+        return self.history_point is None and not self.selected_source.is_fresh(self.clock())
 
     def statuses_by_node(self) -> dict[str, ClusterStatus]:
         """Return each node's own status, omitting stale ones except that of the displayed node."""
@@ -249,8 +254,10 @@ class AppModel(Struct):
 
         The banner always reflects the live state, even while history is being viewed.
         """
+        if not self.node_views.has_split_brain and self.node_views.dual_run is None:
+            return []
         source = self.live_source
-        status = self.live_source.status
+        status = source.status
         if status is None or not self.node_views.has_split_brain:
             dual_run = self.node_views.dual_run
             names = [node.name for node in status.nodes] if status else []
