@@ -41,6 +41,9 @@ class ClusterBackend(Protocol):
     def get_status(self) -> ClusterStatus:
         """Return the current status."""
 
+    def get_status_for_merging(self) -> ClusterStatus:
+        """Return at least those parts of the status that another node's merged view takes from this one."""
+
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         """Return the newest events, oldest first.
 

@@ -110,6 +110,8 @@ METHODS: dict[str, MethodSpec] = {
     "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
     "apply": MethodSpec(ApplyParams, JobStatus, "admin", is_config=True),
     "job": MethodSpec(JobParams, JobStatus, "admin", is_config=True),
+    # A node calls this on the others to answer "full-status". A group that runs elsewhere is only outlined.
+    "status-for-merging": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
     # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(ConfigVersionsParams, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),

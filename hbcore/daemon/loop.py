@@ -933,10 +933,10 @@ class DaemonLoop:
         self._engine.state.extend_steady_state(clock.now_ns())
         self._inputs.config.progress.update(self._engine.state, clock.now_ns())
 
-    def _build_status(self) -> ClusterStatus:
+    def _build_status(self, *, for_merging: bool = False) -> ClusterStatus:
         self._refresh_status_inputs()
         self._inputs.last_served = self._last_served.list_times()
-        return build_status(self._engine, self._inputs, clock.now_ns())
+        return build_status(self._engine, self._inputs, clock.now_ns(), for_merging=for_merging)
 
     def _announce_step(self) -> None:
         """Wake the clients that wait. A routine step spares those of "await-change", which ask for a status next."""

@@ -195,6 +195,9 @@ class PacemakerBackend:
     def get_status(self) -> ClusterStatus:
         return self._status
 
+    def get_status_for_merging(self) -> ClusterStatus:
+        return self.get_status()
+
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return self._event_log.query(since, limit)
 

@@ -169,6 +169,15 @@ class ApiClient:
     async def get_status(self) -> ClusterStatus:
         return await self._call("status", EmptyPayload(), ClusterStatus)
 
+    async def get_status_for_merging(self) -> ClusterStatus:
+        """Return at least those parts of the node's status that another node's merged view takes from it."""
+        try:
+            return await self._call("status-for-merging", EmptyPayload(), ClusterStatus)
+        except ControlError as error:
+            if error.code != "no-such-method":
+                raise
+            return await self.get_status()  # 1.0.0, during a rolling upgrade
+
     async def await_change(self, timeout_s: float = MAX_CHANGE_WAIT_S) -> None:
         """Wait until the status may have changed or an event has occurred, for at most `timeout_s`.
 

@@ -349,6 +349,8 @@ class ClientConnection:
                 return self._build_hello()
             case EventsParams():
                 return self._list_events(params)
+            case _ if method == "status-for-merging":
+                return self._backend.get_status_for_merging()
             case _ if method == "ping":
                 return PingReply(now=time.time())
             case _:

@@ -134,7 +134,7 @@ class DaemonBackend:
         self,
         engine: Engine,
         event_log: EventLog,
-        build_status: Callable[[], ClusterStatus],
+        build_status: Callable[..., ClusterStatus],
         step: Callable[[events.Event], None],
         outputs: OutputStore,
         catalog: AgentCatalog,
@@ -170,6 +170,9 @@ class DaemonBackend:
 
     def get_status(self) -> ClusterStatus:
         return self._build_status()
+
+    def get_status_for_merging(self) -> ClusterStatus:
+        return self._build_status(for_merging=True)
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return self._event_log.query(since, limit, local_only=local_only)

@@ -183,12 +183,12 @@ class PeerClients:
         return dict(await self._query_all(request))
 
     async def fetch_statuses(self, nodes: Container[str], timeout_s: float = STATUS_TIMEOUT_S) -> list[PeerStatus]:
-        """Return the status of each of `nodes` that responds in time."""
+        """Return the status of each of `nodes` that responds in time, as far as a merged view needs it."""
         names = {session.client: node for node, session in self._sessions.items()}
 
         async def request(client: ApiClient) -> list[PeerStatus]:
             async with asyncio.timeout(timeout_s):
-                status = await client.get_status()
+                status = await client.get_status_for_merging()
             if status.node != names.get(client):  # a node speaks only for itself
                 return []
             return [PeerStatus(status, time.time())]

@@ -105,10 +105,17 @@ SIGNS_OF_A_DAEMON = (*KEY_MISMATCHES, "link-other-version")  # a peer that has l
 PROTECTION_LEVELS: tuple[ProtectionLevel, ...] = ("none", "two-node", "address", "full")
 
 
-def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterStatus:
-    """Return an immutable snapshot of the cluster as this node sees it."""
+def build_status(engine: Engine, inputs: StatusInputs, now_ns: int, *, for_merging: bool = False) -> ClusterStatus:
+    """Return an immutable snapshot of the cluster as this node sees it.
+
+    With `for_merging`, a group that simply runs on another node is only outlined, and does not count for `protection`.
+    """
     state = engine.state.for_display()
-    protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
+    groups = state.groups.values()
+    outlines = {
+        g.name: outline for g in groups if for_merging and (outline := _outline_group(state, g, inputs, now_ns))
+    }
+    protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in groups if g.name not in outlines}
     levels = {protection.level for protection in protections.values()}
     worst = next((level for level in PROTECTION_LEVELS if level in levels), PROTECTION_LEVELS[0])
     gaps = {gap.code: gap for protection in protections.values() for gap in protection.gaps}
@@ -139,7 +146,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
             for name in peer.links
             if name not in unrelated[peer.name]
         ],
-        groups=[_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
+        groups=[outlines.get(g.name) or _build_group(state, g, protections[g.name], inputs, now_ns) for g in groups],
         location_overrides=[r for g in state.groups.values() if (r := _build_pin(state, g))],
         state_overrides=[*_build_overrides(state)],
         at=time.time(),
@@ -365,7 +372,7 @@ def _build_group(
     since = to_unix_time(group.lifecycle.up_since_ns or group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
         since = None if run_state == "unknown" else inputs.uptimes.get_remote_since(holder, group.wire_id)
-    resources = _build_resources(state, group, holder, since, inputs, now_ns)
+    resources = _build_resources(state, group, holder, run_state if holder else "stopped", since, inputs, now_ns)
     uptime = inputs.uptimes.local.get(group.name)
     runs_here = run_state == "started" and holder == state.node_name
     if uptime and (runs_here or group.stays_up):
@@ -400,6 +407,29 @@ def _build_group(
     return _apply_maintenance(status, state, group, holder, now_ns)
 
 
+def _outline_group(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> GroupStatus | None:
+    """Return the little that a merged view takes from a node about a group that runs elsewhere; otherwise None.
+
+    The owner speaks for a started group (`hbcore.api.analysis.cluster_view`). If every node described it, a merged
+    view would cost the cluster one description for each group and node.
+    """
+    if group.phase is not GroupPhase.IDLE or any(member.failures for member in group.lifecycle.resources):
+        return None
+    holder = locate_group(state, group, now_ns)
+    if holder not in state.peers or get_group_run_state(state, group, holder, now_ns) != "started":
+        return None
+    return GroupStatus(
+        name=group.name,
+        state="started",
+        node=holder,
+        prefer=[],
+        protection=Protection(level=PROTECTION_LEVELS[0], gaps=[]),
+        reasons=[],
+        resources=[],
+        last_served=_build_last_served(state, group, inputs),
+    )
+
+
 def _build_last_served(state: EngineState, group: Group, inputs: StatusInputs) -> list[LastServed]:
     if state.node_name not in group.configured.prefer or group.is_removed:
         return []
@@ -420,13 +450,19 @@ def _apply_maintenance(status: GroupStatus, state: EngineState, group: Group, ho
 
 
 def _build_resources(
-    state: EngineState, group: Group, holder: str, since: float | None, inputs: StatusInputs, now_ns: int
+    state: EngineState,
+    group: Group,
+    holder: str,
+    run_state: str,
+    since: float | None,
+    inputs: StatusInputs,
+    now_ns: int,
 ) -> list[ResourceStatus]:
     """Return the status of a group's resources, with the disabled ones last."""
     resources = []
     uptime = inputs.uptimes.local.get(group.name)
     for member in group.lifecycle.resources:
-        resource = _build_resource(state, group, member, holder, since, now_ns)
+        resource = _build_resource(state, group, member, holder, run_state, since, now_ns)
         runs_here = resource.state == "started" and resource.node == state.node_name
         # A resource keeps its uptime while another one of the group is down.
         if runs_here and uptime and resource.name in uptime.resources:
@@ -520,14 +556,20 @@ def _find_failover_blocker(
 
 
 def _build_resource(
-    state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
+    state: EngineState,
+    group: Group,
+    member: ResourceState,
+    holder: str,
+    run_state: str,
+    since: float | None,
+    now_ns: int,
 ) -> ResourceStatus:
     """Return the status of a resource. For one on another node, its group's state and `since` are reported."""
     is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
     resource_state: str = member.state.value
     node = state.node_name
     if not is_local:
-        resource_state = get_group_run_state(state, group, holder, now_ns) if holder else "stopped"
+        resource_state = run_state
         node = holder
         if group.frozen and resource_state == "starting":  # nothing starts it: it runs partly, and heartbeats omit how
             resource_state = "unknown"

@@ -135,6 +135,9 @@ class FakeBackend:
     def get_status(self) -> ClusterStatus:
         return msgspec.structs.replace(self.current_status, at=time.time())
 
+    def get_status_for_merging(self) -> ClusterStatus:
+        return self.get_status()
+
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return [e for e in self.log if since is None or e.at >= since][-limit:]
 

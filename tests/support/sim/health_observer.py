@@ -23,12 +23,12 @@ INTERVAL_NS = 500 * MS
 SPARSE_INTERVAL_NS = 4 * SECOND
 
 
-def status_of(machine: SimMachine) -> ClusterStatus | None:
+def status_of(machine: SimMachine, *, for_merging: bool = False) -> ClusterStatus | None:
     """Return the status that the machine's daemon would give now, or None if it would not answer."""
     if machine.engine is None or not machine.awake or machine.daemon_hung:
         return None
     machine.engine.state.extend_steady_state(machine.now)
-    return build_status(machine.engine, _status_inputs(machine), machine.now)
+    return build_status(machine.engine, _status_inputs(machine), machine.now, for_merging=for_merging)
 
 
 def is_outage_unreported(world: SimWorld) -> bool:
