@@ -102,3 +102,11 @@ def test_standby_that_loses_its_network_before_the_lease_has_ended_takes_nothing
     world.run(delay_ms / 1000)
     world.network.interface_faults[1, "eth0"] = "silent"
     run_without_takeover(world, 2 * SECOND)
+
+
+def test_owner_that_only_hears_the_standby_yields_before_the_address_is_added() -> None:
+    world = start_pair(two_node_config())
+    world.network.heartbeats_cut.add(("eth0", 0, 1))
+    world.network.lan_cut = True
+    time_takeover(world)
+    assert world.active_nodes("web") == [1]
