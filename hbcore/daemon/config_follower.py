@@ -94,7 +94,7 @@ class ConfigFollower:
             runtime_dir: The runtime directory.
             logged_version: That of the previous daemon; 0 if there was none.
             synchronize: Calls the helper process.
-            activate: `DaemonLoop.activate_config`.
+            activate: `ConfigLoader.activate_config`.
             can_fetch: Returns True if a peer is connected, and has proved a server's credential.
             on_released: Called after `held_groups` has changed.
             step: Passes events to the engine.

@@ -1,6 +1,6 @@
 """Drivers that execute effects: addresses, the guard, TCP tickles, fencing, DRBD and load balancers.
 
-`hbcore.daemon.loop` creates the drivers, and `hbcore.daemon.executor` calls them, directly or through the resource
+`hbcore.daemon.parts` creates the drivers, and `hbcore.daemon.executor` calls them, directly or through the resource
 runner. They act on the host, and leave it to the engine to decide where groups run.
 
 - `network` connects address management and ARP with `guard`, which installs and removes gates, and with
