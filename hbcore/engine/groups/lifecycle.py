@@ -838,9 +838,8 @@ class GroupLifecycle:
             # service may need it, and may take an hour to start.
             lost = [
                 entry
-                for entry in due
-                if self._is_starting_service and entry.resource.address
-                if entry.state is ResourcePhase.STOPPED and not entry.op
+                for entry in (due if self._is_starting_service else ())
+                if entry.resource.address and entry.state is ResourcePhase.STOPPED and not entry.op
             ]
             return [self._start(entry, now_ns, next_op + offset, not_after_ns) for offset, entry in enumerate(lost)]
         # Clients must not reach a database that runs on the wrong disk, so this also precedes an address.
