@@ -38,13 +38,12 @@ PACEMAKER_QUERIES = HBCORED_QUERIES[:4]  # without the service, there is no hist
 
 
 class TuiStep(Struct, frozen=True):
-    """A key in the overview, the text that shows that its result is complete, and the keys that lead there and back."""
+    """A key in the overview, the text that shows that its result is complete, and the keys to press before it."""
 
     row: str
     key: str
     pattern: str
     before: str = ""
-    after: str = "\x1b"
 
 
 PREVIEW = TuiStep("TUI: preview", "s", "y Apply")
@@ -52,7 +51,7 @@ WIZARD = TuiStep("TUI: wizard", "a", "New group")
 DOCTOR = TuiStep("TUI: doctor", "E", "examined at")
 REPORT = TuiStep("TUI: report", "%", r"\d outage|[Nn]o outage")
 ROLL = TuiStep("TUI: roll", "U", "and back")
-LOGS = TuiStep("TUI: logs", "l", "cluster +start", before="\t")  # last, as it leaves the table of nodes
+LOGS = TuiStep("TUI: logs", "l", "cluster +start", before="\t")
 
 
 class Subject(Struct, frozen=True):
@@ -81,13 +80,12 @@ def _measure_queries(console: Console, subject: Subject) -> Iterator[tuple[str, 
 
 
 def _measure_tui(console: Console, subject: Subject) -> Iterator[tuple[str, float]]:
-    for _ in range(RUNS):
+    """Each step has a new TUI. A busy one would read the Escape that ends a step together with the next key."""
+    for step in subject.tui_steps * RUNS:
         with console.open_tui() as tui:
             yield "TUI: first screen", tui.time_first_screen(re.escape(subject.address))
-            for step in subject.tui_steps:
-                tui.press(step.before)
-                yield step.row, tui.time_key(step.key, step.pattern)
-                tui.press(step.after)
+            tui.press(step.before)
+            yield step.row, tui.time_key(step.key, step.pattern)
 
 
 def _measure_changes(console: Console, subject: Subject) -> Iterator[tuple[str, float]]:

@@ -117,8 +117,8 @@ the lab, so a node on its own machine uses more.
 
 {interfaces}
 
-Times are milliseconds, the median of {interface_runs} runs. A change lasts until its effect, and is the first for a
-minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip of
+Times are milliseconds, the median of at least {interface_runs} runs. A change lasts until its effect, and is the first
+for a minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip of
 {round_trip_ms:g} ms.
 
 The three nodes run the demo. The nine have 50 groups, 500 addresses, 30 days of history and `profile: vm`. All nodes
