@@ -210,6 +210,9 @@ class FakeCluster:
 
     # -- Backend interface ---------------------------------------------------------------------------------------------
 
+    def get_status_for_merging(self) -> ClusterStatus:
+        return self.get_status()
+
     def get_status(self) -> ClusterStatus:
         return msgspec.structs.replace(self.current_status, at=time.time(), pending=self._count_pending())
 

@@ -403,6 +403,9 @@ class ShopNode(FakeCluster):
             for name in self.reachable
         ]
 
+    def get_status_for_merging(self) -> ClusterStatus:
+        return self.get_status()
+
     def get_status(self) -> ClusterStatus:
         return self.current_status
 
