@@ -125,6 +125,8 @@ def _plan_switchovers(
                 switchovers.append(_plan_one(state, command, state.groups[name], source, views.get(name), now_ns))
     except CommandRefusedError as refusal:
         return CommandPlan(command, refused=refusal.code, refused_args=refusal.message_args, level=0)
+    if command.verb is CommandVerb.MOVE:  # the engine would choose by where the address is, not by who is in sync
+        command = replace(command, node=switchovers[0].target)
     plan = planner.plan_command(_assume_switched(state, switchovers), command, now_ns)
     if plan.refused in NOTHING_LEFT:  # a leader in standby has no address to move
         plan = CommandPlan(command)

@@ -114,7 +114,7 @@ class SwitchoverRunner:
     def _plan_rest(self, plan: SwitchoverPlan) -> CommandPlan | Repetition | None:
         """Return what remains of a command, or None if that is more than its preview has shown."""
         state, preview = self._engine.state, plan.preview
-        if preview.command.verb is not CommandVerb.MOVE:  # planned again, a move without a node would lead back
+        if preview.command.verb is not CommandVerb.MOVE:  # all that remains of a move is a pin, which has no effect
             rest = self._engine.plan(clock.now_ns(), preview.command)
             if rest.refused not in NOTHING_LEFT:
                 is_shown = rest.level <= preview.level and _list_outcomes(rest) <= _list_outcomes(preview)

@@ -162,13 +162,15 @@ def test_leader_in_standby_raises_an_alarm_whose_remedies_work(site: PatroniSite
     replica = site.get_other(leader)
 
     def elect_standby(remedy: str) -> None:
-        leader.run(f"hbctl standby {replica.name} --yes; {PATRONICTL} switchover --force")
+        leader.run(f"hbctl standby {replica.name} --yes && {PATRONICTL} switchover --force")
         until(lambda: "alarm-standby-leader" in list_problems(leader), WAIT_S, 0.5)
         assert f"hbctl online {replica.name}" in leader.run("hbctl status", check=False)
         until(lambda: (view := read_view(leader)) and view.in_sync == [leader.name], WAIT_S, 0.5)
         leader.run(remedy)
 
-    site.check_fault(writer, "move", partial(elect_standby, f"hbctl group move pg --yes; hbctl online {replica.name}"))
+    site.check_fault(
+        writer, "move", partial(elect_standby, f"hbctl group move pg --yes && hbctl online {replica.name}")
+    )
     assert site.wait_healthy() is leader
     site.check_fault(writer, "online", partial(elect_standby, f"hbctl online {replica.name}"))
     assert site.wait_healthy() is replica

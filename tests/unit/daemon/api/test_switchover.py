@@ -136,6 +136,16 @@ def test_other_refusals(sim: MajoritySim) -> None:
     assert {get_refusal(plan(sim, command)) for command in (MOVE, STANDBY)} == {"cannot-move"}
 
 
+def test_move_from_a_leader_in_standby_may_lead_to_the_preferred_node(sim: MajoritySim) -> None:
+    execute(sim, replace(STANDBY, node="node2"))
+    execute(sim, replace(STANDBY, node="node3"))
+    elect(sim, 2)
+    sim.run(0.5)
+    status = build_view(sim, node1=build_report("node1", "node2"), node2=build_report("node2", "node2"), node3=None)
+    result = plan(sim, replace(MOVE, node=""), status)
+    assert isinstance(result, SwitchoverPlan) and result.switchovers[0].target == "node1"
+
+
 def test_leader_in_standby_raises_an_alarm_and_can_be_moved(sim: MajoritySim) -> None:
     elect(sim, 2)
     sim.run(0.5)
