@@ -37,7 +37,7 @@ _EXIT_NAGIOS_UNKNOWN = 3
 _GC_THRESHOLD = 100_000  # new objects between collections
 # The package scripts run these on Pacemaker hosts too, and must learn that there is no hbcored.
 _DAEMON_COMMANDS = ("cluster stop", "system reload")
-_LONG_COMMANDS = ("cluster", "node", "system", *tree.HIDDEN)
+_LONG_COMMANDS = ("cluster", "node", "system", "group test", "drbd recover", *tree.HIDDEN)
 _LONG_OPTIONS = ("--watch", "-w", "--follow", "-f", "--listen")
 
 EXIT_CODES = {

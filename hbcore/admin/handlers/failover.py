@@ -29,6 +29,7 @@ from hbcore.admin.dispatch import (
     run_query,
 )
 from hbcore.admin.name_matching import resolve_cluster_group
+from hbcore.api.analysis.patroni import view_patroni
 from hbcore.api.client.connection import ApiClient, query_node
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import QueryRequest
@@ -105,6 +106,8 @@ class FailoverTest:
         self.title = self.group.display_name
         if self.group.state != "started" or self.group.node is None or self.group.instances:
             raise ControlError("group-test-not-running", group=self.title)
+        if view_patroni(self.before, self.group) is not None:  # a switchover cannot expire, as the test's moves do
+            raise ControlError("group-test-patroni", group=self.title)
         self.origin = self.group.node
         self.affected = [self.group.name]
         self.untested: list[Message] = []

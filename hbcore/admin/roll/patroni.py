@@ -35,7 +35,8 @@ def list_warnings(status: ClusterStatus, nodes: Collection[str], *, reboots: boo
         if len(view.members) <= 2 and any(node in view.members for node in nodes):
             if view.is_strict and reboots:
                 raise ControlError("roll-patroni-strict", group=group.display_name)
-            warnings.append(make_message("roll-patroni-warning", group=group.display_name))
+            code = "roll-patroni-strict-warning" if view.is_strict else "roll-patroni-warning"
+            warnings.append(make_message(code, group=group.display_name))
     return warnings
 
 

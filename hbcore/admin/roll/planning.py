@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.name_matching import resolve_cluster_group, resolve_name
 from hbcore.admin.roll import patroni, readiness
+from hbcore.api.analysis.patroni import list_patroni_views
 from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.roll import RollOptions, RollPlan, RollTurn
@@ -65,6 +66,7 @@ def order_nodes(status: ClusterStatus, nodes: Collection[str], place: Mapping[st
     """Return the nodes by the number of their groups, so that a bad update shows on an idle node first.
 
     The target of a group in `place` precedes its source. Otherwise that group would have to move three times.
+    Patroni's leader goes last. It is not taken back, so the turn of its successor would switch over again.
 
     Raises:
         ControlError: No order satisfies `place`.
@@ -72,7 +74,8 @@ def order_nodes(status: ClusterStatus, nodes: Collection[str], place: Mapping[st
     services = readiness.list_services(status)
     load = Counter(node for group in services for node in (group.primaries if group.instances else group.nodes))
     edges = [(group.node, place[group.name]) for group in services if group.name in place]
-    remaining = sorted(nodes, key=lambda node: (load[node], node))
+    leaders = {view.leader for view in list_patroni_views(status).values()}
+    remaining = sorted(nodes, key=lambda node: (node in leaders, load[node], node))
     order = []
     while remaining:
         waiting = {source for source, target in edges if target in remaining}

@@ -66,7 +66,9 @@ def view_patroni(status: ClusterStatus, group: GroupStatus) -> PatroniView | Non
     source = answers[leader] if leader else next(iter(answers.values()), PatroniStatus())
     listed = {member.name.lower(): member for member in source.members}
     members = {node: _take_member(node, listed, reports.get(node), is_led=bool(leader)) for node in group.prefer}
-    members |= {member.name: member for member in listed.values() if member.name not in members}
+    # A silent node cannot say under which name it is listed, so any of the remaining members may be that node.
+    if all(member.state != UNKNOWN for member in members.values()):
+        members |= {member.name: member for member in listed.values() if member.name not in members}
     failover = _forecast(source, members) if leader else "unknown"
     return PatroniView(members, leader, failover, source.strict, source.paused)
 
@@ -98,8 +100,9 @@ def _forecast(leader: PatroniStatus, members: Mapping[str, PatroniMember]) -> Fa
         return "lossy"
     if any(member.in_sync for member in members.values()):
         return "lossless"
-    silent = {member.name.lower() for member in members.values() if member.state == UNKNOWN}
-    return "unknown" if any(item.in_sync and item.name.lower() in silent for item in leader.members) else "impossible"
+    known = {member.name.lower() for member in members.values() if member.state != UNKNOWN}
+    is_unknown = any(item.in_sync and item.name.lower() not in known for item in leader.members)
+    return "unknown" if is_unknown else "impossible"
 
 
 def format_role(member: PatroniMember) -> str:

@@ -9,14 +9,14 @@ standby would take the address from a leader whose switchover may yet fail.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.analysis.patroni import PatroniView, list_patroni_views
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, STANDBY_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.operator import planner
 from hbcore.engine.policy import dependents, eligibility, health, influence
@@ -76,12 +76,13 @@ def revise_plan(
         return plan
     if command.verb is CommandVerb.IF_OFF:
         return _revise_node_loss(plan, status)
-    if is_busy:
+    moved = state.groups.get(command.group) if command.verb is CommandVerb.MOVE else None
+    if is_busy and (moved is None or moved.definition.patroni_check):
         return CommandPlan(command, refused="switchover-in-progress", level=0)
     return _plan_switchovers(state, command, status, now_ns) or plan
 
 
-def _list_displaced(state: EngineState, command: Command, now_ns: int) -> dict[str, str]:
+def _list_displaced(state: EngineState, command: Command, all_leaders: Mapping[str, str]) -> dict[str, str]:
     """Return the leader's node for each group with a `patroni` check that the command would take from there."""
     node = command.node or state.node_name
     if command.verb is CommandVerb.MOVE:
@@ -91,7 +92,7 @@ def _list_displaced(state: EngineState, command: Command, now_ns: int) -> dict[s
     else:
         scope = "foreign" if command.scope == "failback" else command.scope
         groups = planner.select_takeover_groups(state, replace(command, scope=scope))
-    leaders = {group.name: leader for group in groups if (leader := _find_leader(state, group, now_ns))}
+    leaders = {group.name: all_leaders[group.name] for group in groups if group.name in all_leaders}
     if command.verb is CommandVerb.STANDBY:
         return {name: leader for name, leader in leaders.items() if leader == node}
     if command.verb is CommandVerb.TAKEOVER:
@@ -103,11 +104,16 @@ def _may_run(state: EngineState, group: str, node: str) -> bool:
     return node in state.groups[group].definition.prefer
 
 
-def _find_leader(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the only node that passes the checks of a managed group with a `patroni` check; otherwise ""."""
+def _find_leader(state: EngineState, group: Group, view: PatroniView | None, now_ns: int) -> str:
+    """Return the leader's node for a managed group with a `patroni` check; "" if that is not known.
+
+    A leader that fails another check of the group, such as that of a connection pool, is known only from Patroni.
+    """
     if group.definition.patroni_check is None or group.frozen or not state.is_enabled(group.name):
         return ""
     nodes = [node for node in health.list_live_nodes(state, group, now_ns) if health.is_healthy(state, group, node)]
+    if not nodes and view is not None:
+        return view.leader
     return nodes[0] if len(nodes) == 1 else ""
 
 
@@ -115,14 +121,19 @@ def _plan_switchovers(
     state: EngineState, command: Command, status: ClusterStatus, now_ns: int
 ) -> SwitchoverPlan | CommandPlan | None:
     """Plan a command, given the merged view. Return a refused `CommandPlan`, or None if it needs no switchover."""
-    if not (leaders := _list_displaced(state, command, now_ns)):
-        return None
     views = list_patroni_views(status)
+    leaders = {
+        name: node
+        for name, group in state.groups.items()
+        if (node := _find_leader(state, group, views.get(name), now_ns))
+    }
+    if not (displaced := _list_displaced(state, command, leaders)):
+        return None
     switchovers: list[Switchover] = []
     try:
-        for name, source in leaders.items():
+        for name in displaced:
             if all(name not in item.groups for item in switchovers):
-                switchovers.append(_plan_one(state, command, state.groups[name], source, views.get(name), now_ns))
+                switchovers.append(_plan_one(state, command, state.groups[name], leaders, views.get(name), now_ns))
     except CommandRefusedError as refusal:
         return CommandPlan(command, refused=refusal.code, refused_args=refusal.message_args, level=0)
     if command.verb is CommandVerb.MOVE:  # the engine would choose by where the address is, not by who is in sync
@@ -136,8 +147,14 @@ def _plan_switchovers(
 
 
 def _plan_one(
-    state: EngineState, command: Command, group: Group, source: str, view: PatroniView | None, now_ns: int
+    state: EngineState,
+    command: Command,
+    group: Group,
+    leaders: Mapping[str, str],
+    view: PatroniView | None,
+    now_ns: int,
 ) -> Switchover:
+    source = leaders[group.name]
     check = group.definition.patroni_check
     assert check is not None, "only such a group has a leader here"
     args = {"group": group.name, "leader": source}
@@ -160,10 +177,11 @@ def _plan_one(
         reason = "target-standby" if reason in STANDBY_BLOCKERS else reason
         raise CommandRefusedError("cannot-move", group=group.name, node=target, reason=reason)
     groups = tuple(
-        name
-        for name, other in state.groups.items()
-        if _find_leader(state, other, now_ns) and _get_url(other) == check.target and _may_run(state, name, target)
+        name for name, node in leaders.items() if (node, _get_url(state.groups[name])) == (source, check.target)
     )
+    for name in groups:
+        if not _may_run(state, name, target):  # it would lose its leader, and stop
+            raise CommandRefusedError("cannot-move", group=name, node=target, reason=Blocker.EXCLUDED)
     return Switchover(check, groups, source, target, (view.members[source].name, view.members[target].name))
 
 
@@ -227,7 +245,7 @@ def _revise_shutdown(state: EngineState, plan: CommandPlan, now_ns: int) -> Comm
         return rest
     loss = planner.plan_command(state, Command(CommandVerb.IF_OFF, state.node_name), now_ns)
     stops = (
-        PlanStep("stop", name, node, code="plan-no-switchover")
+        PlanStep("stop", name, node, code="plan-no-switchover" if node == state.node_name else "")
         for name in dict.fromkeys(step.subject for step in loss.steps if step.kind != "keep" and step.subject in names)
         if (node := find_active_node(state, state.groups[name], now_ns))
     )

@@ -84,6 +84,9 @@ MESSAGES: dict[str, str] = {
     "synchronous_mode_strict is on. Turn that off for the roll with `patronictl edit-config`",
     "roll-patroni-warning": "while a server is down, {group} has no replica: its commits are on one disk, and it "
     "cannot fail over",
+    "roll-patroni-strict-warning": "if the command stops a server's PostgreSQL, the commits of {group} wait for it",
+    # hbctl group test
+    "group-test-patroni": "{group} moves by Patroni's switchover. To test that, run `hbctl group move {group}` twice.",
     # hbctl doctor
     "dr-patroni-version": "Patroni {version} can discard acknowledged commits when a paused leader resumes",
     "fix-patroni-version": "install Patroni 3.0.3 or later",

@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.roll import patroni as roll
+from hbcore.admin.roll.planning import order_nodes
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.patroni import view_patroni
 from hbcore.api.errors import ControlError
@@ -128,6 +129,44 @@ def test_group_that_runs_with_the_leader_moves_too_and_is_not_taken_back() -> No
     assert {step.subject for step in shutdown.steps if step.kind == "stop"} == {GROUP, other.name}
 
 
+def test_leader_that_fails_another_check_is_switched_over() -> None:
+    config = build_cluster(3)
+    pool = CheckDef("pool", CheckKind.TCP, "127.0.0.1:6432", 200 * MS, 200 * MS, 1, 1)
+    group = replace(config.groups[0], checks=(CHECK, pool), all_fail=AllFail.STOP)
+    sim = MajoritySim(replace(config, groups=(group,)), lambda sim: elect(sim, 1))
+    sim.node(1).failing_checks.add(pool.name)
+    sim.run(2)
+    assert sim.owners() == []
+    for command in (MOVE, STANDBY):
+        result = plan(sim, command)
+        assert isinstance(result, SwitchoverPlan) and [item.target for item in result.switchovers] == ["node2"]
+    sim.node(2).failing_checks.add(pool.name)
+    sim.run(2)
+    assert get_refusal(plan(sim, MOVE)) == "cannot-move"
+
+
+def test_other_groups_matter_to_a_switchover_only_if_they_follow_the_same_leader() -> None:
+    config = build_cluster(3, groups=3)
+    group, limited = (replace(item, checks=(CHECK,), all_fail=AllFail.STOP) for item in config.groups[:2])
+    limited = replace(limited, prefer=("node1", "node3"), excluded=("node2",))
+    sim = MajoritySim(replace(config, groups=(group, limited, config.groups[2])), lambda sim: elect(sim, 1))
+    assert get_refusal(plan(sim, MOVE)) == "cannot-move"
+    assert get_refusal(plan(sim, replace(MOVE, group=config.groups[2].name), is_busy=True)) == ""
+
+
+def test_member_of_a_silent_node_is_not_shown_in_sync_under_its_own_name(sim: MajoritySim) -> None:
+    status = build_view(sim, node2=None)
+    view = view_patroni(status, status.groups[0])
+    assert view is not None and (view.in_sync, view.failover) == ([], "unknown")
+
+
+def test_roll_takes_the_leader_last_even_if_it_is_idle(sim: MajoritySim) -> None:
+    status = build_view(sim)
+    others = [replace(status.groups[0], name=f"web{n}", node="node2") for n in range(2)]
+    status = replace(status, groups=[*status.groups, *others])
+    assert order_nodes(status, ["node1", "node2", "node3"], {}) == ["node3", "node2", "node1"]
+
+
 def test_other_refusals(sim: MajoritySim) -> None:
     assert get_refusal(plan(sim, replace(MOVE, node="node3"))) == "switchover-not-in-sync"
     assert get_refusal(plan(sim, replace(MOVE, duration_s=60))) == "switchover-not-temporary"
@@ -195,7 +234,10 @@ def test_roll_warns_of_the_only_replica_and_refuses_to_block_commits(sim: Majori
     leader = replace(build_report("node1", "node1"), strict=True)
     status = build_view(sim, node1=leader, node3=None)
     status = replace(status, groups=[replace(status.groups[0], prefer=["node1", "node2"])])
-    assert [item.code for item in roll.list_warnings(status, ["node2"], reboots=False)] == ["roll-patroni-warning"]
+    (warning,) = roll.list_warnings(status, ["node2"], reboots=False)
+    assert warning.code == "roll-patroni-strict-warning"
+    lenient = replace(build_view(sim, node1=replace(leader, strict=False), node3=None), groups=status.groups)
+    assert [item.code for item in roll.list_warnings(lenient, ["node2"], reboots=True)] == ["roll-patroni-warning"]
     assert roll.list_warnings(status, ["node3"], reboots=True) == []
     with pytest.raises(ControlError) as error:
         roll.list_warnings(status, ["node2"], reboots=True)
