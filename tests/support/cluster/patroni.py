@@ -90,10 +90,13 @@ class PatroniSite:
         self.servers[0].run("hbctl cluster roll --reboot --yes --no-wait")
         while remaining:
             node = until(lambda: next((item for item in remaining if item.has_halted), None), WAIT_S)
-            node.power_off()
-            node.boot()
             remaining.remove(node)
+            node.power_off()
             assert not any(other.has_halted for other in remaining), "two nodes were down"
+            node.boot()
+            if any(other.has_halted for other in remaining):  # the end of a boot can be noticed late
+                states = {item["name"]: item["state"] for item in node.status()["nodes"]}
+                assert states[node.name] == "online", "the next turn began before this one had ended"
         self.servers[0].run("hbctl cluster roll --follow")
 
 
