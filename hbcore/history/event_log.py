@@ -221,10 +221,14 @@ class EventLog:
     def _write_line(self, event: ClusterEvent) -> None:
         by = f" by {event.actor.name or event.actor.uid}" if event.actor else ""
         line = f"{event.severity}: {event.code}: {event.text}{by}"
-        tag = "" if _is_journal_stream() else f"{self._program}[{os.getpid()}]: "  # the journal adds its own
-        print(f"{_PRIORITY_PREFIXES[event.severity]}{tag}{line}", file=sys.stderr, flush=True)
+        self._print_line(event.severity, line)
         if self._path is not None:
             self._log_file.put(self._format_line(event.at, line))
+
+    def _print_line(self, severity: str, line: str) -> None:
+        """Write to stderr. Only the journal interprets a priority, and it adds the program's name itself."""
+        prefix = _PRIORITY_PREFIXES[severity] if _is_journal_stream() else f"{self._program}[{os.getpid()}]: "
+        print(f"{prefix}{line}", file=sys.stderr, flush=True)
 
     def _format_line(self, at_s: float, line: str) -> bytes:
         stamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at_s))
@@ -242,7 +246,7 @@ class EventLog:
             async_writer.write_all(self._fd, data)
         except OSError as error:
             self._close()
-            print(f"<4>{self._program}: {self._path}: {error.strerror}", file=sys.stderr, flush=True)
+            self._print_line("warning", f"{self._path}: {error.strerror}")
 
     def _open(self) -> None:
         """Open the log file, or reopen it if it has been rotated."""
