@@ -15,7 +15,9 @@ import hmac
 import json
 import os
 from collections.abc import Mapping
+from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -27,11 +29,12 @@ from hbcore.config.load import HBCORE_YAML, parse_draft
 from hbcore.config.parsers import tunnel_key
 from hbcore.config.syntax import address, values
 from hbcore.config.syntax.values import ParseFailure
+from hbcore.file_text import decode_text, find_invalid
 from hbcore.host.net import procfs_net
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.model.config import has_errors
+from hbcore.model.config import Address, has_errors
 from hbcore.model.timing import PROFILES
 from hbcore.paths import TUNNEL_KEY
 from hbcore.redact import mask_secrets
@@ -65,11 +68,9 @@ def prepare_config(directory: Path, environ: Mapping[str, str]) -> bool:
         ControlError: A variable or the secret is missing, invalid, or in conflict with an existing configuration.
         OSError, StateFileError: The directory cannot be read or written.
     """
-    known = (*SETTINGS, SECRET_FILE)
-    if unknown := sorted(name for name in environ if name.startswith(PREFIX) and name not in known):
-        raise ControlError("image-variable-unknown", variable=unknown[0], known=", ".join(known))
-    settings = {name: value for name in SETTINGS if (value := _normalize(name, environ.get(name, "")))}
-    secret_path = environ.get(SECRET_FILE) or DEFAULT_SECRET_PATH
+    variables = _read_variables(environ)
+    settings = {name: value for name in SETTINGS if (value := variables.get(name))}
+    secret_path = variables.get(SECRET_FILE) or DEFAULT_SECRET_PATH
     if not os.path.lexists(directory / "ha.cf"):
         _create(directory, settings, secret_path)
         return True
@@ -80,9 +81,25 @@ def prepare_config(directory: Path, environ: Mapping[str, str]) -> bool:
         return False
     if settings:
         _require_unchanged(directory, origin.settings, settings)
-    if settings or SECRET_FILE in environ or os.path.lexists(secret_path):
+    if settings or SECRET_FILE in variables or os.path.lexists(secret_path):
         _follow_secret(directory, origin, _read_secret(secret_path))
     return False
+
+
+def _read_variables(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the image's variables, normalized. Raises ControlError if one is misspelled or is not text."""
+    known = (*SETTINGS, SECRET_FILE)
+    variables = {}
+    for raw_name, value in sorted(environ.items()):
+        name = raw_name.removeprefix("\ufeff")  # Podman leaves the byte order mark of an --env-file in its first name
+        if not name.upper().startswith(PREFIX):
+            continue
+        if name not in known:
+            raise ControlError("image-variable-unknown", variable=name, known=", ".join(known))
+        if find_invalid(value) >= 0:
+            raise ControlError("image-variable-encoding", variable=name)
+        variables[name] = _normalize(name, value)
+    return variables
 
 
 def _normalize(name: str, value: str) -> str:
@@ -98,7 +115,7 @@ def _create(directory: Path, settings: dict[str, str], secret_path: str) -> None
     secret = _read_secret(secret_path)
     texts |= render_keys(secret)
     texts["ha.cf"] = _render_ha_cf(nodes, settings.get(PING, ""))  # last, since it marks the configuration as complete
-    _require_subnets(texts)
+    _check_addresses(texts)
     with create_files(directory, texts):
         # Before the slow checks, or a kill during them would leave files that seem to be the administrator's own.
         atomic_file.write(directory / ORIGIN_FILE, ORIGIN_FORMAT, Origin(settings, _compute_fingerprint(secret)))
@@ -108,13 +125,25 @@ def _create(directory: Path, settings: dict[str, str], secret_path: str) -> None
             raise ControlError("image-variables-invalid", errors="\n".join(errors))
 
 
-def _require_subnets(texts: Mapping[str, str]) -> None:
-    """Refuse an address that has no interface. hbcored would wait for one, but a mistyped variable is more likely."""
-    subnets = procfs_net.list_connected_subnets()
+def _check_addresses(texts: Mapping[str, str]) -> None:
+    """Refuse what hbcored would run, but is most likely a mistake, while the variable can still be corrected."""
     for group in parse_draft({name: text.encode() for name, text in texts.items()}).groups:
         for vip in group.addresses:
-            if vip.device is None and procfs_net.find_subnet_interface(vip.ip, subnets) is None:
-                raise ControlError("image-address-no-subnet", ip=vip.ip)
+            _require_subnet(vip)
+        for check in group.checks:
+            host = urlsplit(check.target if "://" in check.target else f"//{check.target}").hostname
+            if any(host == vip.ip for vip in group.addresses):
+                raise ControlError("image-check-virtual-ip", ip=host)
+
+
+def _require_subnet(vip: Address) -> None:
+    subnets = [subnet for subnet, _ in procfs_net.list_connected_subnets() if ip_address(vip.ip) in subnet]
+    if vip.device is None and not subnets:
+        raise ControlError("image-address-no-subnet", ip=vip.ip)
+    if vip.device is not None and vip.device not in (devices := procfs_net.list_interfaces()):
+        raise ControlError("image-address-no-device", device=vip.device, devices=", ".join(devices))
+    if vip.prefix is None and subnets:  # only a mask reveals the network and broadcast addresses
+        parse_option(ADDRESSES, f"{vip.ip}/{subnets[0].prefixlen}", _parse_virtual_ip)
 
 
 def parse_nodes(text: str) -> dict[str, str]:
@@ -198,7 +227,7 @@ def _read_secret(path: str) -> bytes:
     """Return the secret. As in tunnel.key, it cannot be a passphrase, which one captured heartbeat would expose."""
     try:
         with open(path, "rb") as file:
-            keys = tunnel_key.parse(file.read(MAX_SECRET_BYTES).decode("ascii", "replace"))
+            keys = tunnel_key.parse(decode_text(file.read(MAX_SECRET_BYTES)))
     except OSError as error:
         # The variable is not quoted, in case it holds the secret itself.
         raise ControlError("image-secret-unreadable", default=DEFAULT_SECRET_PATH, error=error.strerror) from None

@@ -19,6 +19,7 @@ from hbcore.api.requests.host import CollectFacts, LookUpAccounts, ReadClock
 from hbcore.api.requests.provision import ReadStatus
 from hbcore.api.requests.service_files import KEY_BYTES, DigestServiceFiles, KnownServices, ListKnownServices
 from hbcore.messages import format_message
+from hbcore.paths import is_in_image
 
 T = TypeVar("T")
 
@@ -102,7 +103,8 @@ async def diagnose_nodes(first: ExaminedNode, peers: Peers) -> list[DoctorFindin
     findings += (finding for node in (first, *reached) for finding in patroni.diagnose_patroni(node.facts))
     for name in first.facts.nodes:
         if name not in (first.facts.node, *peers, *(peer.facts.node for peer in reached)):
-            findings.append(rules.make_unchecked(name, "node", "unchecked-node", other=name))
+            fix = "unchecked-container" if is_in_image() else "unchecked-node"  # SSH would reach a host without hbctl
+            findings.append(rules.make_unchecked(name, "node", fix, other=name))
     for host, peer in peers.items():
         if isinstance(peer, ControlError):
             args = {"reason": peer.text.rstrip(".。")}

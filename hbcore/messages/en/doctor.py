@@ -168,6 +168,7 @@ MESSAGES: dict[str, str] = {
     "fix-account-taken": "on {other}, {holder} has the ID {id}: give it an unused one and chown its files, then run "
     "hbctl doctor --peer again",
     "fix-unchecked-node": "hbctl doctor --peer",
+    "fix-unchecked-container": "run hbctl doctor in the container on {other}",
     "fix-unchecked-systemd": "run `systemctl status` to see the error",
     "fix-ping-member": "set `ping` in ha.cf to the router's address",
     "fix-link": "run `hbctl system firewall` on both nodes to list the required rules; then check the cable and the "

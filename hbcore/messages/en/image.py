@@ -9,6 +9,7 @@ MESSAGES: dict[str, str] = {
     "namespace: with Docker's userns-remap, add --userns host.",
     "image-no-volume": "{dir} is not on a volume, and would be lost with the container. Add --volume NAME:{dir}.",
     "image-variable-unknown": "{variable} is not a variable of this image. Those are: {known}.",
+    "image-variable-encoding": "{variable} is not valid UTF-8. Save the file that sets it in that encoding.",
     "image-variable-missing": "{variable} is not set, and {dir} has no ha.cf. Set HB_NODES and HB_ADDRESSES, or mount "
     "a configuration there: docs/recipes/image.md",
     "image-variable-changed": "{variable} has changed, but the variables only create the first configuration. Restore "
@@ -26,9 +27,12 @@ MESSAGES: dict[str, str] = {
     "--network host.",
     "image-address-no-subnet": "HB_ADDRESSES has {ip}, which is not in a subnet of this host. Correct it, or write it "
     "as ADDRESS/MASK/DEVICE.",
+    "image-address-no-device": "HB_ADDRESSES names the interface {device}, but this host has only: {devices}.",
     "image-profile": "HB_PROFILE is '{value}', but must be one of: {known}.",
     "image-check-secret": "HB_CHECK contains a password, which anyone who inspects the container could read. Use a "
     "check with a secret file instead: docs/guide/checks.md",
+    "image-check-virtual-ip": "HB_CHECK names the virtual IP {ip}, so every host would check the owner, and the "
+    "address would never move. Use 127.0.0.1.",
     "image-secret-unreadable": "The secret file cannot be read: {error}. Mount it at {default}, or set HB_SECRET_FILE "
     "to its path. It must be readable by root without special privileges.",
     "image-secret-invalid": "{path} must contain 64 hexadecimal digits. Create the secret with `openssl rand -hex 32`, "

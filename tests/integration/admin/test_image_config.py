@@ -32,6 +32,8 @@ INVALID_VARIABLES = [
     ({"HB_NODES": ""}, "image-variable-missing"),
     ({"HB_ADDRESSES": " , "}, "image-variable-missing"),
     ({"HB_CHEK": "80"}, "image-variable-unknown"),
+    ({"hb_check": "80"}, "image-variable-unknown"),
+    ({"HB_CHECK": "http://127.0.0.1/caf\udce9"}, "image-variable-encoding"),
     ({"HB_SECRET": SECRET}, "image-variable-unknown"),
     ({"HB_NODES": "node1,node2"}, "image-nodes-syntax"),
     ({"HB_NODES": "node2=10.0.0.2"}, "image-nodes-syntax"),
@@ -42,6 +44,12 @@ INVALID_VARIABLES = [
     ({"HB_NODES": "node1=10.0.0.2,node2=10.0.0.1"}, "image-address-absent"),
     ({"HB_ADDRESSES": "10.0.0.100,systemd:nginx"}, "init-option"),
     ({"HB_ADDRESSES": "10.9.9.9"}, "image-address-no-subnet"),
+    ({"HB_ADDRESSES": "10.0.0.100/24/eht0"}, "image-address-no-device"),
+    ({"HB_ADDRESSES": "10.0.0.255"}, "init-option"),
+    ({"HB_ADDRESSES": "10.0.0.0"}, "init-option"),
+    ({"HB_CHECK": "http://10.0.0.100/"}, "image-check-virtual-ip"),
+    ({"HB_CHECK": "10.0.0.100:80"}, "image-check-virtual-ip"),
+    ({"HB_CHECK": "http://[::1/"}, "image-variables-invalid"),
     ({"HB_ADDRESSES": "10.0.0.1"}, "image-variables-invalid"),
     ({"HB_CHECK": "80\nalerts: []"}, "image-variables-invalid"),
     ({"HB_CHECK": f"http://user:{SECRET}@127.0.0.1/"}, "image-check-secret"),
@@ -106,6 +114,17 @@ def test_variables_give_a_valid_private_configuration() -> None:
         assert [(check.kind, check.target) for check in group.checks] == [(CheckKind.TCP, "127.0.0.1:8080")]
         assert {path.stat().st_mode & 0o777 for path in directory.iterdir()} == {0o600}
         assert not any(SECRET.encode() in data for data in read_files(directory).values())
+
+
+@in_namespace
+def test_files_saved_on_windows_give_the_same_configuration() -> None:
+    with become_node2() as (directory, variables):
+        prepare_config(directory, variables | {"HB_CHECK": "80"})
+        Path(variables["HB_SECRET_FILE"]).write_bytes(f"{SECRET}\r\n".encode("utf-8-sig"))
+        other = directory.with_name("other")
+        other.mkdir()
+        prepare_config(other, {"\ufeffHB_CHECK": "80\r"} | {name: f"{value}\r" for name, value in variables.items()})
+        assert read_files(other) == read_files(directory)
 
 
 @in_namespace

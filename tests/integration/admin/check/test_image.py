@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from hbcore import paths
+from hbcore.admin.channel import LocalChannel, ThreadedChannel
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.admin.image_config import render_keys
 from hbcore.api.command_support import COMMAND_SUPPORT, IMAGE_REFUSALS
+from hbcore.api.doctor.examine import ExaminedNode, diagnose_nodes
+from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.host import InstallService, StopDaemon
 from tests.support.config.invalid_configs import write_config
 
@@ -88,3 +92,10 @@ def test_commands_that_act_on_the_host_are_refused(tmp_path: Path) -> None:
         "image-command-runtime",
         "image-command",
     ]
+
+
+def test_doctor_gives_no_advice_that_needs_ssh(tmp_path: Path) -> None:
+    facts = NodeFacts(node="node1", uname="node1", config_dir=str(tmp_path), nodes=["node1", "node2"])
+    channel = ThreadedChannel(LocalChannel(AdminContext(config_dir=tmp_path)))
+    findings = asyncio.run(diagnose_nodes(ExaminedNode(channel, facts, 0, 0), {}))
+    assert [finding.fix for finding in findings if finding.node == "node2"] == ["fix-unchecked-container"]
