@@ -22,6 +22,10 @@ _check_options = combine_decorators(
     option("--rise", metavar="N", type=int, help="help-health-check-rise"),
     option("--user", metavar="USER", help="help-health-check-user"),
     option("--leader", metavar="true|false", type=click.Choice(("true", "false", "")), help="help-health-check-leader"),
+    option("--patroni", metavar="URL", help="help-health-check-patroni"),
+    option("--password-file", metavar="FILE", help="help-health-check-password-file"),
+    option("--ca", metavar="FILE", help="help-health-check-ca"),
+    option("--cert", metavar="FILE", help="help-health-check-cert"),
     option("--remove", is_flag=True, help="help-health-check-remove"),
     option("--force", is_flag=True, help="help-health-check-force"),
 )
@@ -42,10 +46,6 @@ def resource_check(
 @command
 @argument("group", help="help-group-full-name")
 @_check_options
-@option("--patroni", metavar="URL", help="help-health-check-patroni")
-@option("--password-file", metavar="FILE", help="help-health-check-password-file")
-@option("--ca", metavar="FILE", help="help-health-check-ca")
-@option("--cert", metavar="FILE", help="help-health-check-cert")
 @option("--name", metavar="NAME", help="help-health-check-name")
 @option("--all-fail", type=click.Choice(("keep", "stop")), help="help-group-all-fail")
 @edit_options
