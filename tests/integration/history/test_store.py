@@ -88,6 +88,7 @@ def test_delta_covers_every_status_field() -> None:
     excluded = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending", "applying"}
     excluded |= {"local_settings", "reconciling"}  # only configuration changes read these
     excluded |= {"refusals"}  # they filter advice, which is given only for the present
+    excluded |= {"roll"}  # it only withholds advice; the alarm of a stopped roll is recorded
     excluded |= {"other_partitions"}  # the history has a node's own status, not the merged view
     assert (
         set(ClusterStatus.__struct_fields__) - excluded

@@ -118,6 +118,7 @@ class Cluster:
         backend = DaemonBackend.__new__(DaemonBackend)
         backend._engine = self.engine(number)
         backend._event_log = EventLog(self.machine(number).name, None, lambda _: None)
+        backend._switchovers = None
         backend._build_status = lambda: self.status(number)
         with mock.patch("hbcore.host.clock.now_ns", return_value=self.machine(number).now):
             return backend._make_plan(action, {})[1]

@@ -109,6 +109,9 @@ def test_split_brain_whose_nodes_meet_in_maintenance_raises_the_alarm_once(tmp_p
     sim.world.run(3)
     assert sim.node(2).run_command("maintenance-on", "", GROUP) == ""
     sim.world.run(2)
+    sim.world.network.interface_faults.clear()
+    sim.world.network.heartbeats_cut.add(("eth0", 1, 0))  # if node1 heard its peer first, it would yield instead
+    sim.world.run(0.15)
     sim.world.network.heal()
     assert list_alarms_in_maintenance(sim, tmp_path) == [{"group": GROUP, "nodes": "node1, node2"}]
 
