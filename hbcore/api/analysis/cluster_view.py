@@ -134,16 +134,22 @@ def _list_contacts(status: ClusterStatus) -> set[str]:
 def _select_peers(status: ClusterStatus, peers: Iterable[PeerStatus]) -> dict[str, PeerStatus]:
     """Return the usable statuses by node, in the order of the configuration.
 
-    A status that claims contact with a node that has lost its sender was taken before that loss.
+    A status that claims contact with a node that has lost its sender was taken before that loss. Likewise, one
+    that still waits for a first answer from a server that is in contact with its sender was taken before the sender
+    joined, and its lack of quorum is over.
     """
     by_node = {peer.status.node: peer for peer in peers}
+    servers = [by_node[node.name].status for node in status.nodes if node.name in by_node and not node.witness]
+    contacts = {other.node: _list_contacts(other) for other in (*servers, status)}
     selected = {}
     for node in status.nodes:
         peer = by_node.get(node.name)
         if peer is None or node.name == status.node:
             continue
         is_outdated = node.contact in ("lost", "left") and status.node in _list_contacts(peer.status)
-        if not is_outdated:
+        awaited = (other.name for other in peer.status.nodes if other.contact in ("never", "one-way"))
+        has_joined_since = any(node.name in contacts.get(name, ()) for name in awaited)
+        if not (is_outdated or has_joined_since):
             selected[node.name] = _restrict_witness(peer) if node.witness else peer
     return selected
 

@@ -136,6 +136,18 @@ def test_status_from_before_a_fault_does_not_hide_it() -> None:
         assert evaluate_health(merge(replace(local, nodes=[flagged, *local.nodes[1:]]), *healthy)).state != "ok"
 
 
+def test_status_from_before_a_join_does_not_make_the_cluster_critical() -> None:
+    booted = status_of("node2", lost=("node1", "node3"), alarm="alarm-no-majority")
+    for contact in ("never", "one-way"):
+        nodes = [node if node.name == "node2" else replace(node, contact=contact) for node in booted.nodes]
+        joining = replace(booted, nodes=nodes)
+        for asked in (status_of("node1"), status_of("node1", lost=("node2",))):  # node3 may hear node2 first
+            assert not merge(asked, joining, status_of("node3")).all_alarms
+        unheard = merge(status_of("node1", lost=("node2",)), joining, status_of("node3", lost=("node2",)))
+        assert [partition.alarms for partition in unheard.other_partitions] == [booted.alarms]
+    assert merge(status_of("node1"), booted).all_alarms == booted.alarms  # a loss is news, whoever notices it first
+
+
 def test_fence_device_that_fails_from_one_node_fails_in_every_view() -> None:
     device = FenceDeviceStatus(node="node3", agent="fence_ipmilan", checked_at=AT)
     failing = replace(device, error="timeout")
