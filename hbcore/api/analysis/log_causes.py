@@ -181,20 +181,34 @@ def find_cause(lines: Iterable[LogLine], failure: Failure) -> LogLine | None:
     """Return the line that most likely names the cause of a failure, or None. `lines` are oldest first.
 
     Only the last burst of errors counts. Within it, the first line of the highest rank is taken, because later errors
-    tend to be its consequences.
+    tend to be its consequences. A restart follows a crash too closely to form a burst of its own, so its errors are
+    preferred.
     """
-    candidates = [
+    relevant = [
         line
         for line in lines
-        if line.rank >= Rank.OUTCOME
-        and line.node == failure.node
+        if line.node == failure.node
         and failure.since <= line.at <= failure.until
         and failure.resource in ("", line.subject)
     ]
+    candidates = [line for line in relevant if line.rank >= Rank.OUTCOME]
     errors = [line for line in candidates if line.rank >= Rank.ERROR]
     if not errors:  # a later outcome is the cluster's own stop
         errors = [line for line in candidates if line.at <= failure.at]
     start = len(errors) - 1
     while start > 0 and errors[start].at - errors[start - 1].at <= BURST_GAP_S:
         start -= 1
-    return max(errors[start:], key=lambda line: line.rank, default=None)
+    starts = (line.at for line in relevant if _is_start(line) and line.at <= failure.at)
+    return max(_select_attempt(errors[start:], max(starts, default=0.0)), key=lambda line: line.rank, default=None)
+
+
+def _is_start(line: LogLine) -> bool:
+    return line.source == "systemd" and line.text.startswith("Starting ")
+
+
+def _select_attempt(errors: Sequence[LogLine], started_at: float) -> Sequence[LogLine]:
+    """Omit the errors before a start that has its own, except for an exhaustion, which may explain both."""
+    since = math.floor(started_at)  # some logs have only whole seconds
+    if all(line.at < since for line in errors):
+        return errors
+    return [line for line in errors if line.at >= since or line.rank == Rank.EXHAUSTION]

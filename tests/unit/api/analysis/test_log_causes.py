@@ -23,6 +23,14 @@ LOGS = {
         99 haproxy.service: Main process exited, code=exited, status=1/FAILURE""",
     "second attempt": """50 [ALERT] config : parsing [/etc/haproxy/haproxy.cfg:37] : unknown keyword 'monitor-url'
         99 *[ALERT] config : backend 'site': unable to find required default_backend""",
+    "restart after a crash": """94 haproxy.service: Main process exited, code=killed, status=9/KILL
+        99.5 Starting haproxy.service - HAProxy Load Balancer...
+        99 *[ALERT] config : backend 'site': unable to find required default_backend""",
+    "silent restart": """94 *haproxy.service: Main process exited, code=dumped, status=11/SEGV
+        99 Starting haproxy.service - HAProxy Load Balancer...""",
+    "restart on a full disk": """94 *[436] PANIC:  could not write to file "pg_wal/x": No space left on device
+        99 Starting postgresql@15-main.service - PostgreSQL Cluster 15-main...
+        99 pg_ctl: could not start server""",
     "full disk": """90 [9] root@root FATAL:  role "root" does not exist
         95 [9] app@app ERROR:  syntax error at or near "selct" at character 1
         96 *[436] PANIC:  could not write to file "pg_wal/xlogtemp.436": No space left on device
@@ -46,7 +54,9 @@ LOGS = {
 @pytest.mark.parametrize("log", LOGS.values(), ids=LOGS)
 def test_line_that_names_the_cause_is_chosen(log: str) -> None:
     rows = [row.strip().split(" ", 1) for row in log.splitlines()]
-    lines = [LogLine(float(at), NODE1, "", text, rank=rank_line("systemd", text.lstrip("*"))) for at, text in rows]
+    lines = [
+        LogLine(float(at), NODE1, "systemd", text, rank=rank_line("systemd", text.lstrip("*"))) for at, text in rows
+    ]
     assert find_cause(lines, FAILURE) == next((line for line in lines if line.text.startswith("*")), None)
 
 
