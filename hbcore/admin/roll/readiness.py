@@ -15,6 +15,7 @@ from hbcore.api.schema.status import ClusterStatus, GroupStatus
 RESYNCING = "roll-replica-resyncing"
 # These obstacles usually end by themselves, so a roll waits for them instead of refusing.
 TEMPORARY_CODES = (RESYNCING, "roll-replica-not-in-sync", "roll-cluster-busy", patroni.NOT_IN_SYNC)
+_NO_STANDBY_CODES = ("failover-no-standby", "pcmk-failover-blocked")
 
 
 def list_services(status: ClusterStatus) -> list[GroupStatus]:
@@ -101,6 +102,14 @@ def observe_node(status: ClusterStatus, node: str) -> TurnState:
 def list_problems(status: ClusterStatus) -> list[str]:
     """Return the cluster's health problems, as `TurnState.problems` has them."""
     return [f"{problem.code} {problem.subject}" for problem in evaluate_health(status).problems]
+
+
+def list_standby_effects(status: ClusterStatus) -> list[str]:
+    """Return the problems that may last for as long as a node is in standby, so that it must not wait for their end.
+
+    They can arise at any time in its turn, as when a group is added or limited to some nodes.
+    """
+    return [problem for problem in list_problems(status) if problem.partition(" ")[0] in _NO_STANDBY_CODES]
 
 
 def find_new_problem(status: ClusterStatus, known: Collection[str]) -> Message | None:

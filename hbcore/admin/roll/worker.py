@@ -301,7 +301,7 @@ class RollWorker:
     async def _find_join_obstacle(self) -> Message | None:
         """A node that returns after the others have given up finds that they have stopped, and stays in standby."""
         status = await self._require_ready()
-        known = (*self.state.problems, *self.state.standby_problems)
+        known = (*self.state.problems, *self.state.standby_problems, *readiness.list_standby_effects(status))
         return readiness.find_check_obstacle(status, self.node, self.state) or readiness.find_new_problem(status, known)
 
     async def _return_groups(self) -> None:

@@ -7,12 +7,15 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.admin.roll import worker
 from hbcore.api.errors import make_message
 from hbcore.api.requests.roll import RollOptions, RollPlan, RollRecord, RollTurn, TurnState
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus
+from tests.support.tui.memory_cluster import healthy_status
 
 
 class RecordingWorker(worker.RollWorker):
@@ -45,6 +48,24 @@ async def test_manual_group_is_started_again_only_if_its_node_returns_in_time(aw
     node = RecordingWorker(away_s)
     await node._stop(make_message("roll-peer-stopped", node="b"))
     assert node.verbs == verbs
+
+
+@pytest.mark.parametrize("code", ["failover-no-standby", "pcmk-failover-blocked"])
+async def test_redundancy_is_required_only_after_the_standby_has_ended(
+    code: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    healthy = healthy_status(1000.0)
+    groups = [replace(group, failover_blocker=Message(code=code, text="")) for group in healthy.groups]
+
+    async def get_status() -> ClusterStatus:
+        return replace(healthy, groups=groups)
+
+    node = RecordingWorker()
+    node.order = []
+    monkeypatch.setattr(node.cluster, "get_status", get_status)
+    assert await node._find_join_obstacle() is None
+    obstacle = await node._find_final_obstacle()
+    assert obstacle is not None and obstacle.code == code
 
 
 async def test_grace_period_begins_after_a_temporary_obstacle(monkeypatch: pytest.MonkeyPatch) -> None:
