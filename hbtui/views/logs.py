@@ -57,11 +57,14 @@ def format_moment(at: float, now: float) -> str:
 
 
 def render_line(
-    line: LogLine, width: int, glyphs: Glyphs, search: LogSearch, now: float, *, is_cause: bool
+    line: LogLine, width: int, glyphs: Glyphs, search: LogSearch, now: float, *, first_at: float, is_cause: bool
 ) -> list[Cell]:
-    """Return the rows of a line. Its text is wrapped beside the time, and the cause has a mark on each row."""
+    """Return the rows of a line. Its text is wrapped beside the time, and the cause has a mark on each row.
+
+    `first_at` is the time of the oldest line. If that needs a date, the other times leave room for one.
+    """
     is_own = line.source == CLUSTER_SOURCE
-    label = f"{format_moment(line.at, now)} "
+    label = f"{format_moment(line.at, now):>{len(format_moment(first_at, now))}} "
     text = search.highlight(line.text, "calm" if is_own else _TONES.get(line.rank, "bad" if is_cause else "error"))
     source = format_message("tui-logs-cluster") if is_own else line.source
     if width >= WIDE_WIDTH:

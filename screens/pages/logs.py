@@ -281,7 +281,9 @@ class LogsPage(View):
         return self._matches
 
     def _render_line(self, line: LogLine, width: int) -> list[Cell]:
-        return logs.render_line(line, width, self.model.glyphs, self._search, time.time(), is_cause=line is self.cause)
+        first_at, is_cause = self.pane.lines[0].at, line is self.cause
+        glyphs = self.model.glyphs
+        return logs.render_line(line, width, glyphs, self._search, time.time(), first_at=first_at, is_cause=is_cause)
 
     def _describe_empty(self) -> str:
         if self._log is None:

@@ -72,6 +72,17 @@ async def test_end_stays_in_view_until_the_user_scrolls_away() -> None:
         assert "entry-0." in tui.text
 
 
+@pytest.mark.system
+async def test_lines_of_an_earlier_day_are_aligned_with_those_of_today() -> None:
+    async with running_tui(NARROW) as tui:
+        times = (time.time() - 3 * 86400, time.time())
+        tui.cluster.journal = [JournalEntry(at=at, source="httpd", text=f"entry-{n}.") for n, at in enumerate(times)]
+        await open_logs(tui)
+        await tui.shows("entry-0.", "entry-1.")
+        earlier, later = (row.index("entry-") for row in tui.text.splitlines() if "entry-" in row)
+        assert earlier == later
+
+
 async def test_operator_is_told_why_there_are_no_logs(tmp_path: Path) -> None:
     async with running_tui(WIDE, role="operator") as tui:
         tui.cluster.log_files = {NODE1: write_log(tmp_path / "error.log", time.time(), 1000)}
