@@ -322,7 +322,7 @@ class AppModel(Struct):
             return []
         ranks = {name: rank for rank, name in enumerate(group.prefer)}
         nodes = sorted(
-            (node for node in status.nodes if node.name not in group.excluded_nodes),
+            (node for node in status.nodes if not node.witness and node.name not in group.excluded_nodes),
             key=lambda node: (
                 verb == "group-promote" and node.name in group.primaries,
                 node.name not in group.nodes,

@@ -13,7 +13,7 @@ from textual.containers import Horizontal, Vertical
 from textual.message import Message
 from textual.widgets import Input, Label
 
-from hbcore.api.client.public import parse_duration_ns
+from hbcore.api.client.public import parse_duration_ns, view_patroni
 from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -53,7 +53,10 @@ class CommandOptions(Vertical):
 
     @property
     def has_duration(self) -> bool:
-        """True if the action pins or bans groups."""
+        """True if the action pins or bans groups. A move by Patroni's switchover leaves no pin."""
+        status = self.model.status
+        if self.action.verb == "group-move" and status and (group := status.find_group(self.action.group)):
+            return view_patroni(status, group) is None
         return self.action.verb in (*PLACEMENT_VERBS, "takeover")
 
     def compose(self) -> ComposeResult:

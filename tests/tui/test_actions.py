@@ -18,7 +18,7 @@ from hbcore.api.client.last_command import load_last_command
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.status import ClusterStatus, StateOverride
+from hbcore.api.schema.status import CheckStatus, ClusterStatus, StateOverride
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.state.command_log import describe_result
 from hbtui.widgets.live_table import LiveTable
@@ -26,6 +26,7 @@ from screens.app import TABS, HbApp
 from screens.dialogs.action_lists import ActionMenu, HelpDialog
 from screens.dialogs.palette import iter_commands
 from screens.pages.settings import find_key_conflict
+from tests.support.daemon.patroni import build_report
 from tests.support.tui.memory_cluster import (
     NODE1,
     NODE2,
@@ -201,6 +202,21 @@ async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> Non
         assert executed(tui) == [] and not dialog.name_missing
         await tui.press("y")
         await tui.until(lambda: executed_verbs(tui) == ["group-stop"])
+
+
+@pytest.mark.system
+async def test_switchover_offers_neither_a_witness_nor_a_duration() -> None:
+    status = large_status(3, 1, 2)
+    leader, replica, witness = status.nodes
+    check = CheckStatus(node=leader.name, group="group-000", name="pg", patroni=build_report("node1", "node1"))
+    status = replace(status, nodes=[leader, replica, replace(witness, witness=True)], checks=[check])
+    async with running_tui(NARROW, status) as tui:
+        await tui.select("group:group-000")
+        await tui.press("m")
+        await tui.shows(f"move group-000 {replica.name}")
+        await tui.press("n", "f")
+        await tui.confirm()
+        assert [(action.node, action.duration_s) for action in executed(tui)] == [(replica.name, 0)]
 
 
 @pytest.mark.system

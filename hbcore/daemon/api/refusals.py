@@ -60,6 +60,8 @@ def explain_blocker(state: EngineState, code: str, name: str, target: str, args:
     # A node has contact with itself, so this blocker concerns the peer that has the group.
     if code == Blocker.PEER_ONE_WAY and target == state.node_name and name in state.groups:
         return add_remedy(explain_silent_source(state, state.groups[name], now_ns))
+    if code == Blocker.PEER_NOT_READY and target in state.config.witnesses:  # that is all a witness reports
+        code = Blocker.WITNESS
     return add_remedy(coded(f"why-{code}", **build_step_args(state, name, target, now_ns) | dict(args)))
 
 

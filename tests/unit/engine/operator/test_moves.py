@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.daemon.api.refusals import describe_refusal
 from hbcore.engine.operator.pins import cancel_move, set_pin
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
 from hbcore.model.override import PinOverride
+from tests.support.engine.backend import get_engine
 from tests.support.engine.majority import PROXY, MajoritySim, database_config, nodes_running
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
@@ -185,3 +187,11 @@ def test_pin_ends_with_the_membership_of_its_node() -> None:
         set_pin(machine.engine.state.overrides, PinOverride(GROUP, "replaced", by="root"), now_s=0)
     sim.run(2)
     assert (sim.owners(), pinned_nodes(sim)) == (["node1"], {""})
+
+
+@pytest.mark.parametrize("asked", [1, 2, 3])
+def test_refusal_of_a_move_to_a_witness_does_not_suggest_waiting(asked: int) -> None:
+    sim = move_to_node2(3, 1)
+    engine, now_ns = get_engine(sim, asked), sim.node(asked).now
+    plan = engine.plan(now_ns, Command(CommandVerb.MOVE, "node3", GROUP))
+    assert "node3 is a witness" in describe_refusal(engine.state, plan.refused, plan.refused_args, now_ns).text
