@@ -24,6 +24,7 @@ from hbcore.cli.status_text import format_patroni
 from hbcore.daemon.api.switchover import SwitchoverPlan, revise_plan
 from hbcore.daemon.api.switchover_run import SwitchoverRunner
 from hbcore.engine.operator.repetition import Repetition
+from hbcore.messages import format_message
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind
 from hbcore.model.events import Actor, CommandReceived
@@ -224,6 +225,8 @@ def test_outlook_is_the_same_in_the_forecast_the_displays_and_the_roll(sim: Majo
         view, forecast = view_patroni(status, status.groups[0]), plan(sim, Command(CommandVerb.IF_OFF, "node1"), status)
         assert view is not None and view.failover == outlook
         assert isinstance(forecast, CommandPlan) and forecast.steps[0].code == f"plan-patroni-{outlook}"
+        line = f"   pg  stops  {format_message(forecast.steps[0].code)}"
+        assert len(line) < 77, "the overview would cut off the outlook at 80 columns"
         assert [obstacle.code for obstacle in roll.list_obstacles(status, ())] == obstacles
         assert render_patroni(view)[-1] == ((view.format_failover(), "ok" if outlook == "lossless" else "warn"),)
         assert format_patroni(status, status.groups, Colorizer(io.StringIO()))[-1].strip() == view.format_failover()
