@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.admin.roll import patroni as roll
 from hbcore.admin.roll.planning import order_nodes
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.patroni import view_patroni
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.patroni import PatroniStatus
@@ -193,6 +194,7 @@ def test_leader_in_standby_raises_an_alarm_and_can_be_moved(sim: MajoritySim) ->
     elect(sim, 1)
     sim.run(0.5)
     assert "alarm-standby-leader" in {problem.code for problem in evaluate_health(build_view(sim)).problems}
+    assert list_incidents(build_view(sim))[0].cause.text == f"the leader of {GROUP} is in standby"
     assert all(isinstance(plan(sim, command), SwitchoverPlan) for command in DISPLACING[:4])
 
 
