@@ -282,3 +282,19 @@ def test_engine_gets_the_rest_of_a_command_only_after_the_switchover(
         assert isinstance(rest[0], CommandPlan) and rest[0].overrides == (StandbyOverride("node1"),)
     else:
         assert isinstance(rest[0], Repetition) and not rest[0].find_unmet(get_engine(sim, 1).state, sim.node(1).now)
+
+
+def test_switchover_fails_without_waiting_if_its_target_has_entered_standby(sim: MajoritySim) -> None:
+    planned, proceed = plan(sim, STANDBY), mock.Mock()
+    assert isinstance(planned, SwitchoverPlan)
+    execute(sim, replace(STANDBY, node="node2"))
+    elect(sim, 2)
+    sim.run(0.5)
+    runner = SwitchoverRunner(get_engine(sim, 1), asyncio.run, lambda _: {}, mock.Mock())
+    with (
+        mock.patch.object(PatroniClient, "switch_over"),
+        mock.patch("hbcore.host.clock.now_ns", lambda: sim.node(1).now),
+        mock.patch("asyncio.sleep", side_effect=AssertionError("the address cannot arrive")),
+    ):
+        runner.start(7, planned, Actor(), proceed)
+    assert (runner.progress[7].unmet.code, proceed.called) == ("switchover-not-followed", False)
