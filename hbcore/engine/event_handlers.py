@@ -181,6 +181,10 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
     if previous_state is not PeerState.TWO_WAY and peer.state(now_ns) is PeerState.TWO_WAY:
         for group in state.groups.values():
             group.address_probe.clear_veto()
+    if peer.name not in state.config.witnesses:
+        # A vote from before this node's start may have given the peer a lease, which lasts by the peer's own timing.
+        membership = state.membership
+        membership.abstain_until_ns = max(membership.abstain_until_ns, peer.pulse_started_ns + peer.deadtime_ns)
     # Only two-node mode needs the per-heartbeat history below, so majority mode skips an unchanged report.
     if event.duplicate or (state.uses_majority and peer.change_count == previous_change_count):
         return

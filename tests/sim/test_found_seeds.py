@@ -34,6 +34,7 @@ SEEDS = {
     "a standby without an agent shuts down during its probe": ("lasting", 2156088),
     "a rebooted owner lacks two agents": ("lasting", 2156578),
     "a dependent is found starting beside a primary without its agent": ("lasting", 2156364),
+    "a voter restarts while the owner has a longer deadtime": ("degraded", 1085761),
     "the former home is lost during a move": ("lasting", 2156272),
 }
 

@@ -48,6 +48,20 @@ def test_lost_minority_does_not_prevent_a_longer_deadtime() -> None:
     assert reload(sim, 1, with_deadtime(SHORT, 3)) == ""
 
 
+def test_restarted_voter_abstains_for_the_longer_deadtime_of_a_server() -> None:
+    sim = MajoritySim(SHORT)
+    assert reload(sim, 1, with_deadtime(SHORT, 3)) == ""
+    voter = sim.node(3)
+    voter.power_off()
+    voter.boot()
+    votes = []
+    for _ in range(2):
+        sim.run(2)
+        assert voter.engine is not None
+        votes += [group.election.vote for group in voter.engine.state.groups.values()]
+    assert votes == ["", "node1"]
+
+
 def test_peers_that_shorten_their_deadtime_remember_that_of_the_owner() -> None:
     sim = MajoritySim(with_deadtime(SHORT, 3))
     sim.run(3)
