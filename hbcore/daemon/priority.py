@@ -49,8 +49,7 @@ def _has_silent_owner(state: EngineState, now_ns: int) -> bool:
     silent = {
         peer.name
         for peer in state.peers.values()
-        if (peer.is_late(now_ns) if state.uses_majority else peer.is_overdue(now_ns))  # a pair is probing by then
-        and not off.permits(state, peer, Purpose.STOP_WAITING, now_ns)
+        if peer.is_late(now_ns) and not off.permits(state, peer, Purpose.STOP_WAITING, now_ns)
     }
     if not silent:
         return False

@@ -556,8 +556,7 @@ class Engine:
             return self._schedule_majority_probe(group, cycle_ns, now_ns, out)
         if self._is_probing_suppressed(group, now_ns):
             return 0
-        is_late = state.peer.is_overdue(now_ns) if group.gated and not group.holds_lease else state.peer.is_late(now_ns)
-        peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or is_late
+        peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or state.peer.is_late(now_ns)
         active_owner = group.is_owner and group.phase is not GroupPhase.IDLE
         # A peer that is frozen or has left claims nothing, and must not be confirmed off while it still answers.
         peer_report = state.peer.group_report(group.wire_id)
@@ -792,7 +791,6 @@ class Engine:
             if check.name not in steady_pings
             for at_ns in (check.overdue_at_ns(peer_heard=peers_on_time), check.last_success_ns + lease.lease_ns + 1)
         ]
-        deadlines += [peer.heard_ns + lease.overdue_ns for peer in peers if not state.uses_majority]
         deadlines.append(self._next_report_ns())
         if state.pulse.steady_state is not None:
             deadlines.append(state.pulse.steady_until_ns)

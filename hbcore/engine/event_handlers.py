@@ -246,9 +246,6 @@ def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) ->
         result = arp_trust.filter_replies(state, group, event, now_ns)
         address_probe.record_round(result, state.cluster_macs, state.own_macs, veto=veto, expected=expected)
         address_probe.throttle_if_vetoed()
-        two_node.align_last_probe(state, group, now_ns)
-        if group.gated and address_probe.peer_base_ips != state.peer_base_ips:
-            address_probe.schedule_now()  # the peer's host must have answered once before its silence counts
         if address_probe.peer_host_answered and group.holds_lease:
             evidence.append(ReportEvidence(group.name, "base", event.started_ns))
         if event.neighbours and group.holds_lease:
@@ -362,7 +359,6 @@ def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int
         elif event.kind == "announce":
             if from_cluster:
                 group.claim.begin(now_ns)  # the peer has the address: restart the claim
-                group.address_probe.unanswered_since_ns = 0
             elif not state.cluster_macs and group.claim.back_off(now_ns, now_ns, deadtime_ns):
                 group.claim.begin(now_ns)  # the peer's MAC addresses are unknown, so this may be the peer
         elif (from_cluster or event.kind == "probe") and not state.is_preferred(group):

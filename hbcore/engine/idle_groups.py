@@ -55,7 +55,6 @@ def collect_inputs(state: EngineState, now_ns: int) -> SharedInputs:
     dependents = (state.groups[name] for names in state.constraint_index.dependents.values() for name in names)
     common = (
         peers,
-        not state.uses_majority and state.peer.is_overdue(now_ns),
         running_nodes,
         [(group.phase, group.lifecycle.failed, group.fault_since_ns) for group in dependents],
         state.overrides.is_lost,

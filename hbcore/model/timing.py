@@ -64,11 +64,6 @@ class LeaseTiming(Struct, frozen=True):
         return 2 * self.keepalive_ns
 
     @property
-    def overdue_ns(self) -> int:
-        """How long a peer must be silent before a heartbeat counts as missed, and pulse ends the steady state."""
-        return 3 * self.keepalive_ns // 2
-
-    @property
     def settled_ns(self) -> int:
         """How long a peer must be silent before the owner may assume that it is not taking over.
 

@@ -16,11 +16,9 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups import address_probe
-from hbcore.engine.groups.group import Group
 from hbcore.engine.policy import ownership_transfer, two_node, two_node_table
-from hbcore.engine.policy.two_node_table import DecisionInputs, DecisionRow, TableAction, VipStatus
+from hbcore.engine.policy.two_node_table import DecisionRow, TableAction
 from hbcore.engine.pulse import leases
-from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import Echo, GroupRunState, Heartbeat, OwnershipState
 from hbcore.model.timing import LeaseEvidence, compute_lease_timing
 from tests.sim.model import pair as pairs
@@ -71,24 +69,6 @@ def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: di
 def test_unheard_release_is_not_reclaimed_before_the_peer_can_notice() -> None:
     result = UNHEARD_RELEASE_SEARCH.search()
     assert not result.findings, format_findings(result)
-
-
-@pytest.mark.system
-@pytest.mark.parametrize("has_long_deadtime", [False, True])
-def test_only_the_long_deadtime_lets_a_takeover_skip_the_claim(
-    monkeypatch: pytest.MonkeyPatch, has_long_deadtime: bool
-) -> None:
-    """The two timings cover both ways in which a claim can end."""
-    results, rule = set[bool](), two_node._has_outlasted_lease
-
-    def record(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-        results.add(result := rule(state, group, inputs, now_ns))
-        return result
-
-    monkeypatch.setattr(two_node, "_has_outlasted_lease", record)
-    run = SearchSpec("T1", "non-exclusive", 1, 0, allowed=frozenset({"off A"}), has_long_deadtime=has_long_deadtime)
-    assert not run.search().findings
-    assert any(results) is has_long_deadtime
 
 
 UNHEARD_RELEASE_SEARCH = replace(
@@ -146,11 +126,6 @@ def skip_proof(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(two_node, "_find_stop_doubt", lambda *_: "")
 
 
-def skip_claim(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let one unanswered probe round stand in for a whole lease of silence."""
-    monkeypatch.setattr(two_node, "_has_outlasted_lease", lambda _, __, inputs, ___: inputs.vip is VipStatus.FREE)
-
-
 def disable_release_hold_off(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ownership_transfer, "VETO_INTERVAL_NS", -address_probe.ROUND_NS)
 
@@ -192,7 +167,6 @@ MUTANTS = {
     "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0, is_timed=True), "two-visible"),
     "no proof": (skip_proof, FROZEN_DATABASE_SEARCH, "two-apart"),
     "S5 waits": (disable_claims, SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
-    "claim skipped": (skip_claim, replace(ISOLATION_SEARCH, has_long_deadtime=True), "two-apart"),
     "taken back at once": (disable_release_hold_off, UNHEARD_RELEASE_SEARCH, "restless"),
     "lease without end": (disable_lease_expiry, ISOLATION_SEARCH, "two-apart"),
     "gate always open": (disable_gate, FROZEN_OWNER_SEARCH, "two-apart"),
@@ -228,7 +202,6 @@ def test_model_timing_is_valid_and_timeouts_fall_between_ticks() -> None:
         SearchSpec("T1", "non-exclusive", 0, 0),
         SearchSpec("T2", "exclusive", 0, 0, first_node=1),
         SearchSpec("T3b", "bare", 0, 0),
-        SearchSpec("T2", "non-exclusive", 0, 0, has_long_deadtime=True),
     ],
 )
 def test_pair_decoded_on_each_tick_matches_a_live_pair(run: SearchSpec) -> None:

@@ -15,9 +15,6 @@ from hbcore.model.effects import SendProbe
 from hbcore.model.events import ProbeFinished, ProbeReply
 
 ROUND_NS = 100 * MS  # three requests 30 ms apart, plus time to evaluate the replies
-LAST_REQUEST_NS = 60 * MS  # from the start of a round to its third request
-RESULT_NS = 95 * MS  # from the start of a round to its result
-SERIES_GAP_NS = 3 * ROUND_NS // 2  # a longer pause between rounds interrupts `AddressProbe.unanswered_since_ns`
 VETO_INTERVAL_NS = SECOND  # interval between rounds while a lost peer keeps answering
 CONFLICT_NS = 3 * SECOND  # a foreign host must answer for this long to confirm a conflict
 CONFLICT_ROUNDS = 3  # and in this many consecutive rounds
@@ -54,7 +51,6 @@ class AddressProbe(Struct):
     peer_host_seen_ns: int = 0  # start of the last round in which a base address answered
     peer_confirmed_ns: int = 0  # start of the last round in which the peer itself, and no cache, answered at all
     peer_silent_since_ns: int = 0  # start of the series of rounds in which the peer answered for no address at all
-    unanswered_since_ns: int = 0  # the same, for a series at the full rate
     ping_target_seen_ns: int = 0  # start of the last round in which the ping target answered
     peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
     peer_waiting_since_ns: int = 0  # the same, for a series that may be as slow as under a veto
@@ -133,7 +129,6 @@ class AddressProbe(Struct):
             reply.ip in self.peer_base_ips and (not cluster_macs or reply.mac in cluster_macs)
             for reply in event.replies
         )
-        series_ns = self.unanswered_since_ns if event.started_ns - self.round_end_ns <= SERIES_GAP_NS else 0
         self.round_start_ns, self.round_end_ns = event.started_ns, event.ended_ns
         if self.peer_host_answered:
             self.peer_host_seen_ns = event.started_ns
@@ -147,7 +142,6 @@ class AddressProbe(Struct):
             self.ping_target_seen_ns = event.started_ns
         peer_silent = not peer_replies and not self.peer_host_answered
         self.peer_silent_since_ns = (self.peer_silent_since_ns or event.started_ns) if peer_silent else 0
-        self.unanswered_since_ns = (series_ns or event.started_ns) if peer_silent else 0
         self.expected_rounds += expected
         self._record_peer_answers(event, peer_replies, veto)
         self._record_foreign_answers(event, foreign_replies)
@@ -182,14 +176,6 @@ class AddressProbe(Struct):
     def schedule_now(self) -> None:
         """Make the next probe round due at once, e.g. to run in parallel with a start after the peer's release."""
         self.next_round_ns = self.round_start_ns = 0
-
-    def align_rounds(self, result_ns: int) -> None:
-        """Postpone the next round so that it ends at `result_ns`, if it would otherwise be the last before that.
-
-        Shorter rounds would fit too, but would wait less for a slow reply.
-        """
-        if 0 < result_ns - RESULT_NS - self.next_round_ns < ROUND_NS:
-            self.next_round_ns = result_ns - RESULT_NS
 
     def throttle_if_vetoed(self) -> None:
         """Slow down to one round a second while a lost peer blocks the takeover by still answering for an address."""

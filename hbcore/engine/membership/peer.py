@@ -338,10 +338,6 @@ class PeerView(Struct):
         """
         return self.silent_ns(now_ns) >= 2 * self.timing.keepalive_ns
 
-    def is_overdue(self, now_ns: int) -> bool:
-        """True from the first missed heartbeat, when a pair begins to probe for the peer's guarded groups."""
-        return self.silent_ns(now_ns) >= self.lease.overdue_ns
-
     def does_not_hear_us(self, now_ns: int) -> bool:
         """True if the peer is heard, but has not heard this node for longer than a restart would explain."""
         return not self.is_late(now_ns) and self.not_two_way_ns(now_ns) >= ONE_WAY_ALARM_NS

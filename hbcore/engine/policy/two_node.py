@@ -6,7 +6,7 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
-from hbcore.engine.groups.address_probe import LAST_REQUEST_NS, VETOED_PROBE_GAP_NS
+from hbcore.engine.groups.address_probe import VETOED_PROBE_GAP_NS
 from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
@@ -438,7 +438,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
     """Begin or complete a takeover.
 
     The claim is announced in heartbeats while address probes continue. If a probe sent during the claim still finds
-    the address free, or earlier ones have outlasted the owner's lease, this node takes ownership with a higher epoch.
+    the address free, this node takes ownership with a higher epoch.
     """
     if group.phase is not GroupPhase.CLAIMING:
         group.claim.begin(now_ns)
@@ -449,10 +449,8 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         inputs.vip is VipStatus.NONE or inputs.fenced or group.address_probe.round_start_ns >= group.claim.started_ns
     )
     network_verified = inputs.fenced or network_verified_ns(state, group, now_ns) >= group.claim.started_ns
-    # A silent address is known to be free only if this node's network has worked since the claim began.
-    is_complete = now_ns - group.claim.started_ns >= _claim_duration_ns(state, inputs) and probed and network_verified
-    if not is_complete and not _has_outlasted_lease(state, group, inputs, now_ns):
-        return
+    if now_ns - group.claim.started_ns < _claim_duration_ns(state, inputs) or not probed or not network_verified:
+        return  # a silent address is known to be free only if this node's network has worked since the claim began
     ownership_transfer.take_ownership(
         state,
         group,
@@ -472,48 +470,10 @@ def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
     whose owner's host has not answered for a deadtime: an owner that cannot send loses its lease. Without a ping
     target it would keep the lease, and only the claim would stop it (row O5).
     """
-    return state.lease.keepalive_ns if _is_owner_silent(inputs) else state.lease.claim_ns
-
-
-def _is_owner_silent(inputs: DecisionInputs) -> bool:
-    """True if the peer holds a non-exclusive group, and nothing of its host answers on a network that works."""
-    is_silent = inputs.peer_holds and inputs.peer_host_alive is False and inputs.vip is VipStatus.FREE
-    return is_silent and not inputs.exclusive and inputs.connectivity is Connectivity.OK
-
-
-def _has_outlasted_lease(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True if the probes show that the owner's lease has expired, so that a claim has nothing left to wait for.
-
-    An owner that regained its network before the end of the lease would have renewed it, so a request after that end
-    must have gone unanswered. A ping after that end must have been answered, or the fault may be this node's. An owner
-    that returns any later finds its gate closed, and reopens it only once this node reports that it holds nothing.
-    See docs/design/two-nodes.md#claims.
-    """
-    lease_end_ns = _infer_lease_end_ns(state, group)
-    verified_ns = min(group.address_probe.round_start_ns + LAST_REQUEST_NS, network_verified_ns(state, group, now_ns))
-    # A renewal that began in time can keep the gate open for the lifetime of its token.
-    return _is_owner_silent(inputs) and 0 < lease_end_ns <= min(verified_ns, now_ns - state.lease.token_ns)
-
-
-def _infer_lease_end_ns(state: EngineState, group: Group) -> int:
-    """Return when the peer's lease for a guarded group ends if its host stays silent; 0 if that cannot be told.
-
-    Silence says nothing about a host that has never answered a probe. Nor does it about an owner without a working
-    connectivity check, whose lease may need no network at all.
-    """
-    probe, report = group.address_probe, state.peer.group_report(group.wire_id)
-    is_leased = report is not None and report.digest == group.digest and report.connectivity is Connectivity.OK
-    if not (group.gated and is_leased and probe.peer_confirmed_ns and probe.unanswered_since_ns):
-        return 0
-    lease_ns = extend_to_deadtime(state.lease, state.peer.deadtime_ns).lease_ns
-    return max(probe.unanswered_since_ns, state.peer.heard_ns) + lease_ns  # an echo renews it too
-
-
-def align_last_probe(state: EngineState, group: Group, now_ns: int) -> None:
-    """Time the probes of a silent owner so that a round ends as soon as `_has_outlasted_lease` can become true."""
-    lease_end_ns, lost_ns = _infer_lease_end_ns(state, group), state.peer.lost_at_ns()
-    if lease_end_ns and now_ns < lost_ns and not group.holds_lease:
-        group.address_probe.align_rounds(max(lost_ns, lease_end_ns + state.lease.token_ns))
+    owner_is_silent = inputs.peer_holds and inputs.peer_host_alive is False and inputs.vip is VipStatus.FREE
+    if not inputs.exclusive and owner_is_silent and inputs.connectivity is Connectivity.OK:
+        return state.lease.keepalive_ns
+    return state.lease.claim_ns
 
 
 def network_verified_ns(state: EngineState, group: Group, now_ns: int) -> int:

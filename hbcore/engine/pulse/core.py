@@ -478,9 +478,8 @@ class PulseCore:
         keepalive_ns = self._timing.keepalive_ns
         if self.handover.is_rate_raised(now_ns):
             return now_ns + keepalive_ns // RATE_FACTOR
-        # Without the peer's heartbeat, the longer interval would only delay the ping that a takeover waits for.
-        if now_ns - self.last_heard_ns < keepalive_ns and self._follows_peer_schedule:
-            return now_ns + keepalive_ns * 17 // 16  # slightly after the peer's next heartbeat is expected
+        if self._follows_peer_schedule:  # slightly after the peer's next heartbeat is expected
+            return now_ns + keepalive_ns * 17 // 16
         due_ns = max(due_ns + keepalive_ns, now_ns + keepalive_ns // 2)
         # Drift toward multiples of the interval, so that a heartbeat coincides with the daemon's periodic jobs at full
         # seconds (hbcore/host/timer_alignment.py) and one wake-up serves both. With three or more nodes, each gets its

@@ -36,7 +36,6 @@ from tests.sim.model.heartbeats import HeartbeatCodec
 from tests.sim.model.node import INCARNATION, TICK_NS, EagerEngine, ModelSettings
 
 GRACE_TICKS = 6  # longer than an isolated exclusive group keeps running (row O7)
-UNANSWERED_TICKS = 8  # exceeds a lease and the age of a fresh probe round together
 STOP_PHASES = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
 
 
@@ -174,7 +173,7 @@ class DaemonCodec:
         return lifecycle
 
     def _encode_probe(self, probe: AddressProbe, now: int) -> Encoded:
-        end, is_gated = encode_age(probe.round_end_ns, now, LEASE_TICKS), self._settings.gated
+        end = encode_age(probe.round_end_ns, now, LEASE_TICKS)
         silent = None
         if probe.silent_since_ns and (end is not None or probe.vetoed):
             silent = encode_age(probe.silent_since_ns, now, DEAD_TICKS if probe.vetoed else 0)
@@ -187,11 +186,10 @@ class DaemonCodec:
             silent,
             end is not None and probe.peer_answered_ns == probe.round_end_ns,
             probe.peer_host_answered if end is not None else None,
-            encode_age(probe.unanswered_since_ns, now, UNANSWERED_TICKS) if end is not None and is_gated else None,
         )
 
     def _decode_probe(self, code: Encoded, template: AddressProbe) -> AddressProbe:
-        generic, base_ips, next_round, end, start, silent, answered, host_answered, unanswered = code
+        generic, base_ips, next_round, end, start, silent, answered, host_answered = code
         probe: AddressProbe = decode_fields(AddressProbe, generic, template)
         probe.peer_base_ips = base_ips or ()
         probe.pending_id, probe.requested_ns = (BASE_ID, NOW_NS) if base_ips is not None else (0, 0)
@@ -202,5 +200,5 @@ class DaemonCodec:
             decode_time(silent),
         )
         probe.peer_answered_ns = probe.round_end_ns if answered else 0
-        probe.peer_host_answered, probe.unanswered_since_ns = host_answered, decode_time(unanswered)
+        probe.peer_host_answered = host_answered
         return probe

@@ -333,7 +333,7 @@ FIELDS: dict[type, FieldSpec] = {
         verbatim="vetoed",
         ages={"peer_host_seen_ns": DEAD_TICKS + 1, "neighbour_seen_ns": LEASE_TICKS + 1},
         custom="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
-        " peer_answered_ns peer_host_answered peer_base_ips unanswered_since_ns",
+        " peer_answered_ns peer_host_answered peer_base_ips",
         reset={
             "peer_ever_answered": bool,
             "neighbour_since_ns": int,  # the model omits starts without the ping node after the peer has left
@@ -342,7 +342,7 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_rounds": int,
             "foreign_macs": tuple,
             "peer_macs": tuple,
-            "peer_confirmed_ns": lambda: 1,  # the peer has answered once, which allows the most; only fencing asks when
+            "peer_confirmed_ns": int,  # only fencing reads it
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,
             "peer_probing_since_ns": int,

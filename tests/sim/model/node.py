@@ -88,8 +88,6 @@ from tests.support.sim.cluster.kernel import SimKernel
 TICK_NS = 100 * MS
 # No timeout is a multiple of the tick, so that < and <= give the same result.
 TIMING = Timing(TICK_NS, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS, stop_allowance_ns=0)
-# With these timers, the probes have outlasted the owner's lease in the tick in which the deadtime ends.
-LONG_TIMING = replace(TIMING, deadtime_ns=590 * MS, token_ns=40 * MS)
 NODE_NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"
@@ -114,7 +112,6 @@ class ModelSettings:
             idle pair stays in one state.
         failback: The `auto_failback` setting.
         is_timed: Whether the group has `unfenced_disk: accept`.
-        timing: `TIMING` or `LONG_TIMING`.
     """
 
     def __init__(
@@ -126,7 +123,6 @@ class ModelSettings:
         periodic_probes: bool = False,
         failback: bool = True,
         is_timed: bool = False,
-        timing: Timing = TIMING,
     ) -> None:
         vip = Resource(VIP, "address", "IPaddr", (), Address(VIP, 24, "eth0"))
         script = Resource("service", "script", "service", policy=ResourcePolicy(monitor_ns=0))
@@ -137,8 +133,8 @@ class ModelSettings:
         self.waits_for_proof = self.exclusive and not is_timed
         pings = (PING,) if has_ping_node else ()
         links = (LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694),)
-        self.config = ClusterConfig("model", NODE_NAMES, links, pings, (self.group,), timing, failback)
-        self.lease = compute_lease_timing(timing)
+        self.config = ClusterConfig("model", NODE_NAMES, links, pings, (self.group,), TIMING, failback)
+        self.lease = compute_lease_timing(TIMING)
         self.ping_target = PING if has_ping_node else ""
         self.ips = frozenset(a.ip for a in self.group.addresses)
         self.gated = self.group.is_gated

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from msgspec import Struct
 from msgspec.structs import replace
 
-from tests.sim.model.node import LONG_TIMING, TIMING, ModelSettings
+from tests.sim.model.node import ModelSettings
 from tests.sim.model.pair import PairModel, TransitionCache
 from tests.sim.model.search import AWAITS_PROOF, Finding, Search, SearchResult
 from tests.sim.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
@@ -40,7 +40,6 @@ class SearchSpec(Struct, frozen=True):
         has_neighbors: Whether there are other hosts on the service network.
         failback: The `auto_failback` setting.
         is_timed: Whether the group has `unfenced_disk: accept`.
-        has_long_deadtime: Whether the nodes use `LONG_TIMING`.
         allowed: The names of the events that may occur; None allows all.
     """
 
@@ -55,7 +54,6 @@ class SearchSpec(Struct, frozen=True):
     failback: bool = True
     allowed: frozenset[str] | None = None
     is_timed: bool = False
-    has_long_deadtime: bool = False
 
     @property
     def name(self) -> str:
@@ -66,7 +64,6 @@ class SearchSpec(Struct, frozen=True):
         parts += (
             ["alone"] * (not self.has_neighbors) + ["no-failback"] * (not self.failback) + ["timed"] * self.is_timed
         )
-        parts += ["long-deadtime"] * self.has_long_deadtime
         if self.allowed is not None:
             parts.append("only: " + ", ".join(sorted(self.allowed)))
         return " ".join(parts)
@@ -85,15 +82,13 @@ class SearchSpec(Struct, frozen=True):
             periodic_probes=self.periodic_probes,
             failback=self.failback,
             is_timed=self.is_timed,
-            timing=LONG_TIMING if self.has_long_deadtime else TIMING,
         )
 
     @property
     def family(self) -> tuple[object, ...]:
         """A key that is equal for searches whose nodes behave the same, so that they can share a cache."""
         network = self.has_ping_node, self.has_neighbors
-        timers = self.is_timed, self.has_long_deadtime
-        return self.kind, self.first_node, self.periodic_probes, *network, self.failback, *timers
+        return self.kind, self.first_node, self.periodic_probes, *network, self.failback, self.is_timed
 
     def build_pair(self, cache: TransitionCache | None = None) -> PairModel:
         topology = TOPOLOGIES[self.topology]
@@ -165,7 +160,6 @@ QUICK_SEARCHES = [
     *build_specs("non-exclusive exclusive bare", 1, 1),
     *build_specs("non-exclusive exclusive bare", 2, 0),
     SearchSpec("T2", "exclusive", 1, 1, is_timed=True),
-    SearchSpec("T2", "non-exclusive", 1, 1, has_long_deadtime=True),
     *build_specs("exclusive bare", 2, 0, is_timed=True),
 ]
 FULL_SEARCHES = [
@@ -175,8 +169,6 @@ FULL_SEARCHES = [
     *build_specs("non-exclusive", 2, 2, failback=False),
     *build_specs("exclusive bare", 2, 1, is_timed=True),
     *build_specs("web", 2, 1),
-    *build_specs("non-exclusive", 2, 1, has_long_deadtime=True),
-    *build_specs("non-exclusive", 2, 1, has_long_deadtime=True, first_node=1),
     *build_specs("non-exclusive", 2, 1, has_neighbors=False),
     *build_specs("non-exclusive", 2, 1, has_ping_node=False),
     *build_specs("non-exclusive exclusive bare", 3, 0),

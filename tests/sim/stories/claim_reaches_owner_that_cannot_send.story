@@ -21,13 +21,13 @@ ends 40
    20.690  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    20.693  *      node2 is serving non-exclusive0
    20.714  node2  non-exclusive0 started
-   22.190  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   22.206  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    25.000  *      fault cleared: eth0 on node1 cannot send
-   25.181  node2  node1 joined
-   25.290  node1  node2 joined
-   26.281  node2  non-exclusive0: moving to node1 (failback)
-   26.304  node2  non-exclusive0 stopped (failback)
-   26.304  *      node2 stopped serving non-exclusive0
-   26.398  *      node1 is serving non-exclusive0
-   26.419  node1  non-exclusive0 started
+   25.121  node2  node1 joined
+   25.287  node1  node2 joined
+   26.181  node2  non-exclusive0: moving to node1 (failback)
+   26.204  node2  non-exclusive0 stopped (failback)
+   26.204  *      node2 stopped serving non-exclusive0
+   26.298  *      node1 is serving non-exclusive0
+   26.319  node1  non-exclusive0 started
    40.000  *      fault cleared: heartbeats are delayed by 90 ms

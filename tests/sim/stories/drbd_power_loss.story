@@ -15,17 +15,17 @@ ends 33
     5.000  *      node1 stopped serving drbd0
     5.400  node2  node1 is unreachable (no heartbeat within deadtime)
     9.600  node2  drbd0: DRBD resource r0 has lost its connection to node1
-    9.900  node2  fencing node1: it is unreachable and may still be running a group
-   10.701  node2  node1 was fenced, as confirmed by its fence device
-   10.701  node2  drbd0: node2 is preparing to take over
-   10.901  node2  drbd0: taken over by node2 because node1 was unreachable
+    9.902  node2  fencing node1: it is unreachable and may still be running a group
+   10.703  node2  node1 was fenced, as confirmed by its fence device
+   10.703  node2  drbd0: node2 is preparing to take over
+   10.903  node2  drbd0: taken over by node2 because node1 was unreachable
    11.000  node2  drbd0: DRBD resource r0 continues without node1, which is off
    11.200  *      node2 is serving drbd0
    11.243  node2  drbd0 started
    20.000  *      fault cleared: node1 loses power
    20.450  node2  node1 restarted
    20.450  node2  node1 joined
-   20.500  node1  node2 joined
+   20.519  node1  node2 joined
    21.200  node1  drbd0: DRBD resource r0 has connected to node2
    21.200  node1  drbd0: DRBD resource r0 has begun a resync from node2
    21.200  node2  drbd0: DRBD resource r0 has connected to node1

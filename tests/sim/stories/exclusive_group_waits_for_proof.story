@@ -19,9 +19,9 @@ ends 70
    30.000  node1  hbcored stalled for 20000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    30.100  *      fault cleared: eth0 on node1 silently drops all frames
-   30.125  node2  node1 joined
-   30.200  node1  exclusive0: virtual IPs restored on node1, because no other node has taken over
-   30.202  node1  exclusive0 started
+   30.194  node1  exclusive0: virtual IPs restored on node1, because no other node has taken over
+   30.195  node2  node1 joined
+   30.196  node1  exclusive0 started
    40.000  *      node1 loses power
    40.000  *      node1 stopped serving exclusive0
    40.400  node2  node1 is unreachable (no heartbeat within deadtime)

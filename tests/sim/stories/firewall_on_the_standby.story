@@ -10,7 +10,7 @@ ends 51
     0.563  node1  exclusive0 started
     5.000  *      heartbeats from node1 on eth0 are dropped
     5.400  node2  node1 is unreachable (no heartbeat within deadtime)
-    7.100  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+    7.132  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    49.000  *      fault cleared: heartbeats from node1 on eth0 are dropped
    49.000  node2  node1 joined
-   49.100  node1  node2 joined
+   49.101  node1  node2 joined

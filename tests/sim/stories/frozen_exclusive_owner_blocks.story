@@ -16,6 +16,6 @@ ends 25
    18.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    18.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    18.038  node2  node1 joined
-   18.100  node1  node2 joined
-   18.100  node1  exclusive0: virtual IPs restored on node1, because no other node has taken over
-   18.102  node1  exclusive0 started
+   18.038  node1  node2 joined
+   18.038  node1  exclusive0: virtual IPs restored on node1, because no other node has taken over
+   18.040  node1  exclusive0 started

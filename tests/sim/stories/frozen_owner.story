@@ -23,8 +23,8 @@ ends 20
    15.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    15.000  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    15.000  node2  node1 joined
+   15.001  node1  node2 joined
    15.023  node1  non-exclusive0 stopped (owned by another node)
-   15.100  node1  node2 joined
    16.100  node2  non-exclusive0: moving to node1 (failback)
    16.123  node2  non-exclusive0 stopped (failback)
    16.123  *      node2 stopped serving non-exclusive0

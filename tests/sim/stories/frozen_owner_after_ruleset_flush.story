@@ -26,8 +26,8 @@ ends 20
    16.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    16.000  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    16.000  node2  node1 joined
+   16.001  node1  node2 joined
    16.023  node1  non-exclusive0 stopped (owned by another node)
-   16.100  node1  node2 joined
    17.100  node2  non-exclusive0: moving to node1 (failback)
    17.123  node2  non-exclusive0 stopped (failback)
    17.123  *      node2 stopped serving non-exclusive0

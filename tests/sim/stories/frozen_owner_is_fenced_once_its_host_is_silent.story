@@ -15,9 +15,9 @@ ends 43
     5.400  node2  node1 is unreachable (no heartbeat within deadtime)
    30.000  *      node1 loses power
    30.000  *      node1 stopped serving exclusive0
-   39.900  node2  fencing node1: it is unreachable and may still be running a group
-   40.701  node2  node1 was fenced, as confirmed by its fence device
-   40.701  node2  exclusive0: node2 is preparing to take over
-   40.901  node2  exclusive0: taken over by node2 because node1 was unreachable
-   40.904  *      node2 is serving exclusive0
-   40.925  node2  exclusive0 started
+   39.902  node2  fencing node1: it is unreachable and may still be running a group
+   40.703  node2  node1 was fenced, as confirmed by its fence device
+   40.703  node2  exclusive0: node2 is preparing to take over
+   40.903  node2  exclusive0: taken over by node2 because node1 was unreachable
+   40.906  *      node2 is serving exclusive0
+   40.927  node2  exclusive0 started

@@ -12,20 +12,20 @@ ends 22
    10.000  *      the nodes cannot reach each other on eth0, but can reach other hosts
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.400  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.401  node1  node2 is unreachable (no heartbeat within deadtime)
-   10.403  *      split brain: non-exclusive0 is active on both nodes (H2)
-   10.403  *      node2 is serving non-exclusive0
-   10.424  node2  non-exclusive0 started
+   10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
+   10.503  *      split brain: non-exclusive0 is active on both nodes (H2)
+   10.503  *      node2 is serving non-exclusive0
+   10.524  node2  non-exclusive0 started
    16.570  *      fault cleared: the nodes cannot reach each other on eth0, but can reach other hosts
-   16.600  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
-   16.600  *      node1 stopped serving non-exclusive0
-   16.601  node2  node1 joined
-   16.623  node1  non-exclusive0 stopped (owned by another node)
-   16.700  node1  node2 joined
+   16.594  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
+   16.594  *      node1 stopped serving non-exclusive0
+   16.595  node2  node1 joined
+   16.617  node1  non-exclusive0 stopped (owned by another node)
+   16.701  node1  node2 joined
    17.701  node2  non-exclusive0: moving to node1 (failback)
    17.724  node2  non-exclusive0 stopped (failback)
    17.724  *      node2 stopped serving non-exclusive0
    17.728  *      node1 is serving non-exclusive0
    17.749  node1  non-exclusive0 started
-two owners of non-exclusive0 for 6196 ms: H2
+two owners of non-exclusive0 for 6091 ms: H2

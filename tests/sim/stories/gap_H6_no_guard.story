@@ -20,8 +20,8 @@ ends 20
    15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    15.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    15.000  *      node1 stopped serving non-exclusive0
-   15.038  node2  node1 joined
-   15.100  node1  node2 joined
-   15.100  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over
-   15.102  node1  non-exclusive0 started
-   15.102  *      node1 is serving non-exclusive0
+   15.001  node1  node2 joined
+   15.002  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over
+   15.002  node2  node1 joined
+   15.004  node1  non-exclusive0 started
+   15.004  *      node1 is serving non-exclusive0

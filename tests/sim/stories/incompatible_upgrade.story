@@ -26,11 +26,11 @@ ends 90
    50.023  *      node1 stopped serving exclusive0
    50.023  node1  non-exclusive1 stopped (hbcored shutting down)
    50.023  *      node1 stopped serving non-exclusive1
-   62.000  node2  node1 has not been seen since startup
-   62.500  node2  non-exclusive1: node2 is preparing to take over
-   62.700  node2  non-exclusive1: taken over by node2 because node1 was unreachable
-   62.703  *      node2 is serving non-exclusive1
-   62.724  node2  non-exclusive1 started
+   62.001  node2  node1 has not been seen since startup
+   62.513  node2  non-exclusive1: node2 is preparing to take over
+   62.713  node2  non-exclusive1: taken over by node2 because node1 was unreachable
+   62.716  *      node2 is serving non-exclusive1
+   62.737  node2  non-exclusive1 started
    80.000  *      fault cleared: hbcored on node1 is shut down for an upgrade to an incompatible version
    80.450  node2  node1 joined
    80.451  node1  node2 joined

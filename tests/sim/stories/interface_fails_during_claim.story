@@ -16,8 +16,7 @@ ends 16
    10.000  *      the ping node is down
    10.800  *      eth1 on node1 silently drops all frames
    11.100  *      eth0 on node2 silently drops all frames
+   11.200  node2  node1 is unreachable (no heartbeat within deadtime)
+   11.200  node2  non-exclusive0: node2 is preparing to take over
    11.201  node1  node2 is unreachable (no heartbeat within deadtime)
-   11.201  node2  node1 is unreachable (no heartbeat within deadtime)
-   11.201  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
-   11.245  node2  non-exclusive0: node2 is preparing to take over
-   11.350  node2  non-exclusive0: takeover canceled before any resource was started
+   11.401  node2  non-exclusive0: takeover canceled before any resource was started

@@ -11,8 +11,7 @@ ends 16
     0.563  node1  non-exclusive0 started
    12.000  *      the heartbeat process on node1 is killed
    12.200  *      node1 stopped serving non-exclusive0
+   12.401  node1  node2 joined
    12.401  node1  non-exclusive0: already running on node1: 192.168.100.100, httpd
-   12.401  node1  non-exclusive0: found running on node1 at startup; its virtual IPs stay blocked until the peer joins or is declared unreachable
-   12.500  node1  node2 joined
-   12.502  node1  non-exclusive0 started
-   12.502  *      node1 is serving non-exclusive0
+   12.401  node1  non-exclusive0 started
+   12.401  *      node1 is serving non-exclusive0

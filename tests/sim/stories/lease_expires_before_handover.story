@@ -4,7 +4,7 @@
 cluster non-exclusive
 links eth1
 10.0 interface node1 eth0 silent
-10.25 freeze node1 for 0.33
+10.25 freeze node1 for 0.36
 ends 20
 ---
     0.538  node2  node1 joined
@@ -14,10 +14,10 @@ ends 20
    10.000  *      eth0 on node1 silently drops all frames
    10.250  *      hbcored on node1 is frozen (SIGSTOP)
    10.500  *      node1 stopped serving non-exclusive0
-   10.580  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
-   10.580  node1  hbcored stalled for 280 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   10.580  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
-   10.581  node1  non-exclusive0: moving to node2 (ping node unreachable)
-   10.603  node1  non-exclusive0 stopped (ping node unreachable)
-   10.607  *      node2 is serving non-exclusive0
-   10.628  node2  non-exclusive0 started
+   10.610  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
+   10.610  node1  hbcored stalled for 310 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
+   10.610  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
+   10.611  node1  non-exclusive0: moving to node2 (ping node unreachable)
+   10.633  node1  non-exclusive0 stopped (ping node unreachable)
+   10.637  *      node2 is serving non-exclusive0
+   10.658  node2  non-exclusive0 started

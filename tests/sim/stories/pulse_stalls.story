@@ -27,10 +27,10 @@ ends 32
    18.000  node2  node1 joined
    18.000  node2  non-exclusive0: split brain: also running on node1, which must stop it
    18.000  node2  non-exclusive0: now running only on node2, which announces its virtual IPs again
-   18.100  node1  node2 joined
-   19.101  node2  non-exclusive0: moving to node1 (failback)
-   19.124  node2  non-exclusive0 stopped (failback)
-   19.124  *      node2 stopped serving non-exclusive0
+   18.082  node1  node2 joined
+   19.100  node2  non-exclusive0: moving to node1 (failback)
+   19.123  node2  non-exclusive0 stopped (failback)
+   19.123  *      node2 stopped serving non-exclusive0
    19.128  *      node1 is serving non-exclusive0
    19.149  node1  non-exclusive0 started
    25.000  *      the heartbeat process on node2 stalls; the daemon keeps running

@@ -19,25 +19,24 @@ ends 60
    14.201  *      node1 stopped serving non-exclusive0
    14.350  node1  non-exclusive0: lease expired on node1 because the heartbeat process stalled. The kernel blocked the virtual IPs; removing them
    14.350  node1  hbcored stalled for 250 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   14.921  node1  non-exclusive0 stopped (lease expired)
-   15.243  node2  non-exclusive0: node2 is preparing to take over
-   15.443  node2  non-exclusive0: taken over by node2 because node1 was unreachable
-   15.446  *      node2 is serving non-exclusive0
-   15.467  node2  non-exclusive0 started
+   14.874  node1  non-exclusive0 stopped (lease expired)
+   15.195  node2  non-exclusive0: node2 is preparing to take over
+   15.395  node2  non-exclusive0: taken over by node2 because node1 was unreachable
+   15.398  *      node2 is serving non-exclusive0
+   15.419  node2  non-exclusive0 started
    20.000  *      eth0 on node2 silently drops all frames
    20.200  *      node2 stopped serving non-exclusive0
    20.200  node2  non-exclusive0: lease expired on node2 (network down or too slow); removing its virtual IPs
    20.720  node1  node2 is unreachable (no heartbeat within deadtime)
    20.720  node1  non-exclusive0: node1 is preparing to take over
-   20.720  node1  non-exclusive0: taken over by node1 because node2 was unreachable
-   20.723  *      node1 is serving non-exclusive0
    20.741  node2  node1 is unreachable (no heartbeat within deadtime)
-   20.744  node1  non-exclusive0 started
+   20.746  node2  non-exclusive0 stopped (lease expired)
+   20.911  node1  non-exclusive0: taken over by node1 because node2 was unreachable
+   20.914  *      node1 is serving non-exclusive0
+   20.935  node1  non-exclusive0 started
    21.000  *      fault cleared: eth0 on node2 silently drops all frames
-   21.320  node2  non-exclusive0: was running on both nodes. Stopping it on node2; node1 keeps it
-   21.341  node2  non-exclusive0 stopped (owned by another node)
-   23.320  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
-   23.341  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   23.372  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   23.372  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    40.000  *      fault cleared: heartbeats are delayed by 320 ms
    40.001  node1  node2 joined
    40.100  node2  node1 joined

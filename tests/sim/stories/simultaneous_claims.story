@@ -22,12 +22,12 @@ ends 45
    14.223  node1  non-exclusive0 stopped (network unreachable)
    17.000  *      fault cleared: the switch for eth0 fails
    17.500  node1  non-exclusive0: node1 is preparing to take over
-   17.500  node2  non-exclusive0: node2 is preparing to take over
+   17.519  node2  non-exclusive0: node2 is preparing to take over
    17.560  node2  non-exclusive0: takeover canceled before any resource was started
    17.700  node1  non-exclusive0: taken over by node1 because node2 was unreachable
    17.703  *      node1 is serving non-exclusive0
    17.724  node1  non-exclusive0 started
-   17.795  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
+   17.814  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
    30.000  *      fault cleared: the switch for eth1 fails
    30.001  node1  node2 joined
    30.100  node2  node1 joined

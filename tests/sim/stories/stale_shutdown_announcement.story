@@ -16,13 +16,12 @@ ends 70
    10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.400  node2  non-exclusive0: taken over by node2 because node1 was unreachable
-   10.401  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
-   10.401  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
-   10.403  *      node2 is serving non-exclusive0
-   10.422  node1  non-exclusive0 stopped (owned by another node)
-   10.424  node2  non-exclusive0 started
-   12.100  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   10.413  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
+   10.434  node1  non-exclusive0 stopped (the peer is taking over)
+   10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
+   10.503  *      node2 is serving non-exclusive0
+   10.524  node2  non-exclusive0 started
+   12.126  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    22.000  *      hbcored on node2 is shut down
    22.000  node2  hbcored is shutting down on node2: groups not in maintenance stop, and move where possible
    22.000  node2  non-exclusive0: stopping on node2 (hbcored shutting down)
@@ -31,13 +30,13 @@ ends 70
    22.024  node1  hbcored was stopped on node2, so its groups can be taken over
    26.000  *      fault cleared: hbcored on node2 is shut down
    38.000  node2  node1 has not been seen since startup
-   38.500  node2  non-exclusive0: node2 is preparing to take over
-   38.700  node2  non-exclusive0: taken over by node2 because node1 was unreachable
-   38.703  *      node2 is serving non-exclusive0
-   38.724  node2  non-exclusive0 started
+   38.545  node2  non-exclusive0: node2 is preparing to take over
+   38.745  node2  non-exclusive0: taken over by node2 because node1 was unreachable
+   38.748  *      node2 is serving non-exclusive0
+   38.769  node2  non-exclusive0 started
    58.000  *      fault cleared: eth0 on node1 cannot send
-   58.000  node2  node1 joined
-   58.000  node2  non-exclusive0: split brain: also running on node1, which must stop it
+   58.100  node2  node1 joined
+   58.100  node2  non-exclusive0: split brain: also running on node1, which must stop it
    58.100  node1  node2 restarted
    58.100  node1  node2 joined
    58.101  node2  non-exclusive0: now running only on node2, which announces its virtual IPs again

@@ -15,7 +15,7 @@ ends 30
    10.200  *      node1 stopped serving non-exclusive0
    10.351  node1  non-exclusive0: lease expired on node1 because the heartbeat process stalled. The kernel blocked the virtual IPs; removing them
    10.351  node1  hbcored stalled for 300 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   10.353  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over
-   10.355  node1  non-exclusive0 started
-   10.355  *      node1 is serving non-exclusive0
+   10.401  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over
+   10.403  node1  non-exclusive0 started
+   10.403  *      node1 is serving non-exclusive0
    20.000  *      the heartbeat process on node1 stalls for 80 ms during a lease renewal

@@ -120,14 +120,14 @@ def test_owner_probes_every_two_seconds_alone_and_every_half_lease_without_conne
     assert times_ms and all(interval_ms <= b - a <= interval_ms + 20 for a, b in pairwise(times_ms)), times_ms
 
 
-def test_overdue_heartbeat_triggers_an_address_probe() -> None:
+def test_two_missed_heartbeats_trigger_an_address_probe() -> None:
     node = non_owner_node()
     node.run(2000, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     node.effects.clear()
     heard_ns = node.engine.state.peer.heard_ns
     while not any(isinstance(e, SendProbe) for e in node.effects):
         node.run(20)
-    assert node.now - heard_ns == 160 * MS, "the first step after 150 ms"
+    assert node.now - heard_ns == 200 * MS
 
 
 def test_non_owner_stops_probing_two_deadtimes_after_losing_connectivity() -> None:

@@ -105,7 +105,7 @@ def test_operation_result_is_evaluated_immediately(bare: bool) -> None:
 def test_claim_completes_as_soon_as_its_probe_round_finishes() -> None:
     node = non_owner_node().run_until_claiming()
     node._probes.clear()
-    node.run(220)
+    node.run(300)
     assert not node.group.is_owner and node.engine.next_deadline() > node.now + MS, "the engine must not busy-wait"
     node.step(ProbeFinished(node.group.address_probe.pending_id, node.now - 90 * MS, node.now))
     assert node.group.is_owner
