@@ -14,6 +14,7 @@ import pytest
 from hbcore.daemon.drivers import disks
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.policy import exclusion
 from hbcore.engine.state import EngineState
 from hbcore.host.storage import block_devices
 from hbcore.model.config import SECOND, GroupDef, Resource
@@ -54,11 +55,16 @@ def make_state(resource: Resource, owners: set[str]) -> EngineState:
         groups={"db": group},
         maintenance_of=lambda name: None,
         is_in_maintenance=lambda node: False,
-        active_nodes=lambda group, now_ns: owners,
+        owners=owners,
         live_peers=lambda now_ns: {"node1"},
         extend_steady_state=lambda now_ns: None,
     )
     return cast("EngineState", state)
+
+
+@pytest.fixture(autouse=True)
+def _take_owners_for_active(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(exclusion, "active_nodes", lambda state, group, now_ns: state.owners)
 
 
 @asynccontextmanager
