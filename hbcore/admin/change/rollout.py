@@ -222,7 +222,7 @@ class Rollout:
     def await_started(
         self, name: str, report_progress: Callable[[str], object], move: PlannedEffect | None, dropped: Container[str]
     ) -> None:
-        """Wait until a newly loaded group has started, passing a text to `report_progress` now and then.
+        """Wait until a newly loaded group has started, passing a text to `report_progress` periodically.
 
         If the change moves the group, it also waits for that `move`. `dropped` names the resources that the change
         has removed or disabled.

@@ -32,7 +32,7 @@ def await_loaded(draft: Changeset, version: ConfigVersion) -> None:
 def verify(draft: Changeset, report_progress: Callable[[str], object]) -> None:
     """Wait until the loaded change has taken effect: links work, load balancers have it, and changed groups run.
 
-    `report_progress` receives a line of text now and then while a group is starting.
+    `report_progress` receives a line of text periodically while a group is starting.
 
     Raises:
         ControlError: It did not take effect. The change is not rolled back.
