@@ -435,6 +435,8 @@ def _advance_probe(state: EngineState, group: Group, now_ns: int) -> None:
         lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
         lifecycle.finish_probe(now_ns)
         group.log.add("group-stopping", kind="stop", why=SCRIPT_MISSING)
+        if not group.exclusive and not group.is_owner:  # no peer waits for the stop of a node that has no claim
+            lifecycle.removing_addresses = True
         _stop_unowned(state, group, SCRIPT_MISSING, now_ns)
         return
     if state.membership.leaving or _is_stray_duplicate(state, group, now_ns):

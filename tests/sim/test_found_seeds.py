@@ -35,6 +35,7 @@ SEEDS = {
     "a rebooted owner lacks two agents": ("lasting", 2156578),
     "a dependent is found starting beside a primary without its agent": ("lasting", 2156364),
     "a voter restarts while the owner has a longer deadtime": ("degraded", 1085761),
+    "pulse crashes while a stop fails for a missing agent": ("lasting", 2302873),
     "the former home is lost during a move": ("lasting", 2156272),
 }
 
