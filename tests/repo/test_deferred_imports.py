@@ -5,10 +5,6 @@ from __future__ import annotations
 import subprocess
 import sys
 
-import pytest
-
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 15), reason="imports are deferred from Python 3.15 on")
-
 # Prints the handler of every request, and the schema of every type that the API carries.
 DESCRIBE = """
 import importlib, sys
@@ -31,7 +27,7 @@ for request in sorted(list_subclasses(base.AdminRequest), key=str):
         print(request, [function.dispatch(request).__qualname__ for function in functions])
         types += [request, *([request.get_result_type()] if issubclass(request, base.QueryRequest) else [])]
 print(msgspec.json.schema_components(types))
-print(sys.get_lazy_imports())
+print(sys.get_lazy_imports() if sys.version_info >= (3, 15) else "normal")
 """
 
 
@@ -43,5 +39,5 @@ def describe(*arguments: str) -> list[str]:
 def test_requests_have_the_same_handlers_and_types_with_deferred_imports() -> None:
     *deferred, deferred_mode = describe("status")
     *eager, eager_mode = describe("status", "--watch")
-    assert (deferred_mode, eager_mode) == ("all", "normal")
+    assert (deferred_mode, eager_mode) == ("all" if sys.version_info >= (3, 15) else "normal", "normal")
     assert deferred == eager
