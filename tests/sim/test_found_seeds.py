@@ -37,6 +37,7 @@ SEEDS = {
     "a voter restarts while the owner has a longer deadtime": ("degraded", 1085761),
     "pulse crashes while a stop fails for a missing agent": ("lasting", 2302873),
     "the former home is lost during a move": ("lasting", 2156272),
+    "the daemon of a deaf owner crashes": ("lasting", 2302966),
 }
 
 

@@ -307,6 +307,12 @@ class GroupLifecycle:
         return [entry for entry in self.resources if entry.state is ResourcePhase.STARTED]
 
     @property
+    def has_lost_addresses(self) -> bool:
+        """True if the group has addresses, and none of them is configured on this node."""
+        addresses = [entry for entry in self.resources if entry.resource.address is not None]
+        return bool(addresses) and all(entry.state is not ResourcePhase.STARTED for entry in addresses)
+
+    @property
     def fully_running(self) -> bool:
         """True if all but the deferred resources are known to run, so that starting the group would start nothing."""
         startable = self._startable

@@ -589,7 +589,13 @@ def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
                 return Yield(node)
     if _may_peer_presume_stop(state, group, now_ns):
         return Lose(OwnershipLoss.ISOLATED)
-    return Keep(_is_ownership_verified(state, group, now_ns))
+    is_verified = _is_ownership_verified(state, group, now_ns)
+    # The peers vote for this node for as long as they hear it, even if it hears none of them. The remains that a new
+    # daemon has found therefore get only as long as a suspended group.
+    is_overdue = group.phase is GroupPhase.FOUND and now_ns - group.lifecycle.since_ns >= state.lease.grace_ns
+    if is_overdue and not is_verified and not group.exclusive:
+        return Lose(OwnershipLoss.NO_QUORUM)
+    return Keep(is_verified)
 
 
 def _may_peer_presume_stop(state: EngineState, group: Group, now_ns: int) -> bool:

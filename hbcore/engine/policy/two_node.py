@@ -279,8 +279,8 @@ def _decide_as_non_owner(
         and not ownership_transfer.outranks_stray_peer(state, group, inputs)
     ):
         return Yield(state.peer.name)
-    if _is_obstructing_peer(state, group, inputs, now_ns):
-        return Lose(OwnershipLoss.ONE_WAY_CLAIM)
+    if loss := _find_obstruction(state, group, inputs, now_ns):
+        return Lose(loss)
     if row.action is TableAction.CLAIM and not _find_claim_obstacle(state, group, inputs, row, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
@@ -291,20 +291,24 @@ def _decide_as_non_owner(
     return Wait()
 
 
-def _is_obstructing_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True if a non-exclusive group that was found running cannot be claimed here, but prevents the peer's takeover.
+def _find_obstruction(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> OwnershipLoss | None:
+    """Return why to stop a found non-exclusive group that cannot be claimed here, but prevents the peer's takeover.
 
-    This is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it. The peer's
-    probes are the evidence instead: a standby stops sending them within two deadtimes if it has no connectivity.
+    A found group is reported as held, which a peer that still hears this node respects. If it has lost its addresses,
+    it serves nobody, and gets only as long as a suspended group.
+
+    Otherwise this is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it.
+    The peer's probes are the evidence instead: a standby stops sending them within two deadtimes if it has no
+    connectivity.
     """
-    return (
-        group.phase is GroupPhase.FOUND
-        and not group.exclusive
-        and not group.definition.takeover_delay_ns
-        and inputs.peer is PeerState.LOST
-        and inputs.connectivity is Connectivity.FAILED
-        and group.address_probe.peer_waiting_for_ns(now_ns) >= max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
-    )
+    is_cut_off = inputs.peer is PeerState.LOST and inputs.connectivity is Connectivity.FAILED
+    if group.phase is not GroupPhase.FOUND or group.exclusive or not is_cut_off:
+        return None
+    lifecycle, limit_ns = group.lifecycle, max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
+    if lifecycle.is_managed and lifecycle.has_lost_addresses and now_ns - lifecycle.since_ns >= limit_ns:
+        return OwnershipLoss.ISOLATED
+    is_peer_waiting = group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns
+    return OwnershipLoss.ONE_WAY_CLAIM if is_peer_waiting and not group.definition.takeover_delay_ns else None
 
 
 def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
