@@ -38,6 +38,7 @@ SEEDS = {
     "pulse crashes while a stop fails for a missing agent": ("lasting", 2302873),
     "the former home is lost during a move": ("lasting", 2156272),
     "the daemon of a deaf owner crashes": ("lasting", 2302966),
+    "the second version of a move awaits a hot restart": ("edits", 1752421),
 }
 
 

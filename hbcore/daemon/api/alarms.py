@@ -309,6 +309,8 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
         alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
     if state.is_omitted(name):
         refusal = admission.check_peers(state, {state.config.version}, now_ns)  # of the version that would complete it
+        if state.config_sync.newest.number > state.config.version.number:  # it may be complete, and await a hot restart
+            refusal = refusal or admission.Refusal(admission.PENDING, {"node": state.node_name})
         reason = coded(refusal.code, **refusal.args) if refusal else ""
         alarm("alarm-change-incomplete", name, group=display_name, reason=reason)
     if state.maintenance_of(name) is not None:
