@@ -65,11 +65,12 @@ def test_bench_losses_are_the_figures_in_which_another_product_is_better() -> No
             "Pacemaker": {"address_failover": [7], "stall_1s_moved": [0, 0, 0], "stall_1s_fenced": [0]},
         }
     )
-    assert {metric.key: [setup.name for setup in better] for metric, better in page.find_losses(results, HBTUI)} == {
-        "address_failover": ["keepalived, tuned"],
-        "memory": ["keepalived, tuned", "keepalived"],
-        "stall_1s_moved": ["Pacemaker"],
-    }
+    assert [metric.key for metric in page.find_losses(results, HBTUI)] == [
+        "address_failover",
+        "memory",
+        "stall_1s_moved",
+    ]
+    assert "- **hbtui, tuned:** None." in page.render_page(results)
 
 
 @pytest.mark.parametrize(("seconds", "is_missed"), [(0.59, False), (0.61, True)])

@@ -154,6 +154,13 @@ ISOLATION_SEARCH = SearchSpec(
 )
 FROZEN_OWNER_SEARCH = SearchSpec("T1", "non-exclusive", 2, 0, allowed=frozenset({"freeze A", "break interface A"}))
 FROZEN_DATABASE_SEARCH = replace(FROZEN_OWNER_SEARCH, kind="exclusive")
+# Removing only one of the rows O1, O7, O8, S0, S1, S2, S4 and S8 causes no violation with two faults, because other
+# mechanisms overlap with them:
+# - The lease already enforces O7 and O8.
+# - `ownership_transfer.apply_peer_report` applies S1 and S2 before the table is consulted.
+# - S8 claims the group, as S5 does.
+# - O2 backs up O5 in this model, where adding an address takes one tick.
+# - Without S4, a node that lacks connectivity still does not probe the address, so it waits in S0.
 MUTANTS = {
     "no O2": (
         remove_rows("O2"),

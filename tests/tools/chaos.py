@@ -5,6 +5,11 @@ few faults, repairs them, and waits for the database. A round fails if two insta
 resource was started out of order, if the database does not come back, or if a daemon logged a traceback.
 Rounds with an odd seed edit the configuration instead (chaos_edits.py). `--seed N` repeats a round's faults.
 
+The nodes differ in installed services, interface names, boot time and disk speed. In a round of faults, the scripts can
+misbehave, two of three databases have a health check, and the only operator command ends a maintenance. In a round of
+edits, each is made by command or by hand, and meets a crash, reload, partition or power loss. A divergence must be
+reported, and is then ended with `config apply --force`.
+
 Rounds are appended to build/measurements/COMMIT/chaos.jsonl, so an interrupted run resumes. The summary, chaos.txt, and
 the logs of failed rounds are saved next to it.
 """

@@ -3,6 +3,21 @@
 The random runs use a temporary copy of hbcore with all patches in tests/data/defects. A defect is found when a failed
 run also fails with that patch alone, and passes without any. Its patch is then removed, and the search continues.
 The exit status is 0 however many defects are found.
+
+Each defect is one of hbcore/engine or hbcore/model whose effect is visible from outside, and they are spread over the
+engine's mechanisms. A patch's header names its effect and its regression test. If a second safeguard covers the same
+case, the patch removes that too. The simulator has faults and invariants that were added for these very defects, so
+an unbiased figure needs a new sample. It misses those that need two faults during the stop of a deleted group, two
+nodes that act at almost the same moment, or a diskless DRBD replica, which the random runs do not model.
+
+The patches are not updated with every change of the engine. To measure:
+
+1. Run the tool with `--cpu-seconds 5`, and update any patch that no longer applies. They must all apply together.
+2. Check that each regression test fails with its patch, for the reason in the header. A patch that refers to a renamed
+   variable can still apply, and its crash would count as a discovery.
+3. Run the tool, and leave the working tree unchanged meanwhile. It prints the first failing seed for each defect.
+4. Check that each violation follows from its defect: apply the patch, and print the run with
+   `python -m tests.sim SCENARIO SEED`.
 """
 
 from __future__ import annotations
@@ -99,7 +114,9 @@ def search(patches: list[Path], budget_s: float) -> Iterator[Discovery]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m tests.tools.rediscover", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.tools.rediscover", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("patches", nargs="*", type=Path, metavar="PATCH", help="default: all in tests/data/defects")
     parser.add_argument("--cpu-seconds", type=float, default=3600, help="the total budget (default: 3600)")
     parser.add_argument("--json", action="store_true", help="print the result as JSON; progress goes to stderr")

@@ -2,8 +2,17 @@
 
 Two nodes share one DRBD 8.4 volume. The kernel's behavior is modeled here. The decisions are those of
 `hbcore.engine.policy.replication_rules`, and `Replica` tracks what the daemon has read. The model has no time: every
-reading, request, answer, command and fence result can be delayed indefinitely. docs/internals/model-drbd.md lists
-the assumptions.
+reading, request, answer, command and fence result can be delayed indefinitely. docs/internals/model.md#drbd
+has the properties and the assumptions. Initially, A runs the group and both copies are in sync.
+
+DRBD has disk and peer disk states, metadata that survives a power loss, suspended I/O, resyncs and split brains. Each
+side notices a broken connection at its own time, and `outdate` has no effect until then. The handler's exit code is
+ignored after a reconnection.
+
+A search limits the number of steps that are a `Fault`. Boots, reconnections, writes, fencing, stops and moves are
+unlimited. Without a fence device, an operator truthfully confirms that a node is off. With late readings, the daemon
+decides on an arbitrarily old state of DRBD. It rereads the state only where the driver does: before and after a
+promotion, after `outdate`, and when the handler calls.
 
 Ownership is weaker than in the product. A node may take the group whenever it has no contact with its peer, so the
 results also hold if both nodes own it.
@@ -492,7 +501,7 @@ class NodeModel:
             leaver = node._replace(disk=OUTDATED) if outdated else node
             survivor = other.disconnect(peer._replace(peer_disk=OUTDATED) if outdated else peer)
             yield Fault.SHUTDOWN, s._replace(node=_power_off(leaver), peer=survivor, link=False)
-        # An unverified disk is known only to the daemon until DRBD disconnects; see docs/internals/model-drbd.md.
+        # An unverified disk is known only to the daemon until DRBD disconnects; see docs/internals/model.md#drbd.
         if node.promotion is None and not node.fencing and not node.tracker.unverified:
             call = Call.STARTED if node.call in (Call.WAITING, Call.PEER_ANSWERED) else node.call
             restarted = node._replace(tracker=Tracker(), unread_connection=False, call=call)

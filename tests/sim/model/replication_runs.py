@@ -1,4 +1,8 @@
-"""The searches and mutations of the DRBD model, and their report."""
+"""The searches and mutations of the DRBD model, and their report.
+
+Of the `CONFIGURATIONS`, only the first fails over without an operator. The mutation of R8 overwrites acknowledged
+writes, and the others serve stale data. `make test` runs the quick searches and all mutations.
+"""
 
 from __future__ import annotations
 

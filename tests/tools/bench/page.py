@@ -68,14 +68,14 @@ output of `make bench`. Times are medians, with the range in parentheses. Less i
 
 {conditions}
 
-![Failover times, switchover outage, idle cost and the effects of short stalls, as in the tables below]({plot})
+![A plot of the tables below]({plot})
 
 {setups}
 
 ## Where hbtui loses
 
-These are all figures in which keepalived or Pacemaker is better: a median by more than {advantage:.0%}, or a count by
-any amount. Of the idle figures, those of the active node are compared.
+These are all figures in which a setup of keepalived or Pacemaker is better: a median by more than {advantage:.0%}, or a
+count by any amount. Of the idle figures, those of the active node are compared.
 
 {losses}
 
@@ -145,15 +145,15 @@ def stall_metric(stall_s: float, effect: Metric) -> Metric:
     return Metric(scenarios.stall_key(stall_s, effect.key), title, effect.unit)
 
 
-def find_losses(results: BenchResults, ours: Setup) -> Iterator[tuple[Metric, list[Setup]]]:
-    """Yield each metric in which setups of other products are better than `ours`, with these setups, best first."""
+def find_losses(results: BenchResults, ours: Setup) -> Iterator[Metric]:
+    """Yield each metric in which a setup of another product is better than `ours`."""
     stalls = (stall_metric(stall_s, effect) for stall_s in scenarios.STALLS_S for effect in STALL_EFFECTS)
     for metric in (*MAIN_METRICS, *stalls):
         values = {setup: value for setup in SETUPS if (value := metric.summarize(results, setup)) is not None}
         if ours in values:
             limit = values[ours] * (1 - MIN_ADVANTAGE if metric.unit else 1)
-            if better := [s for s in values if s.product != ours.product and values[s] < limit]:
-                yield metric, sorted(better, key=values.__getitem__)
+            if any(setup.product != ours.product and value < limit for setup, value in values.items()):
+                yield metric
 
 
 def render_table(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -177,15 +177,8 @@ def _render_stalls(results: BenchResults) -> str:
 
 
 def _render_losses(results: BenchResults, ours: Setup) -> str:
-    rows = [
-        [
-            metric.title,
-            metric.format(results, ours),
-            "; ".join(f"{s.name}: {metric.format(results, s)}" for s in better),
-        ]
-        for metric, better in find_losses(results, ours)
-    ]
-    return render_table(["Figure", ours.name, "Better"], rows) if rows else f"No setup was better than {ours.name}."
+    titles = "; ".join(metric.title for metric in find_losses(results, ours))
+    return f"- **{ours.name}:** {titles or 'None'}."
 
 
 def _describe_equal_rates(results: BenchResults) -> str:
@@ -247,7 +240,7 @@ def render_page(results: BenchResults) -> str:
             ["Setup", "Timers"], ([s.name, s.timers if s.tuning else f"Defaults: {s.timers}"] for s in SETUPS)
         ),
         advantage=MIN_ADVANTAGE,
-        losses="\n\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
+        losses="\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
         failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),
         equal_rates=_describe_equal_rates(results),
         interfaces=_render_interfaces(results),
