@@ -10,6 +10,7 @@ from hbcore.agents import output
 from hbcore.api import job_log, methods, sanitize
 from hbcore.api.client import transport
 from hbcore.api.client.user_settings import MAX_SETTINGS_BYTES
+from hbcore.api.requests import roll
 from hbcore.api.server import connection, log_quota, server
 from hbcore.checker import protocol as checker
 from hbcore.checks import base, stream
@@ -75,9 +76,10 @@ LIMITS = {
     "The distinct `receive` patterns of a file, compiled": [limits.MAX_PATTERN_ELEMENTS],
     "Real servers in a file that is committed despite the limit": [limits.MAX_EXPANDED_SERVERS],
     "A resource, or a secret that is read from a file or standard input": [sanitize.MAX_TEXT_BYTES],
+    "The command of a roll": [roll.MAX_COMMAND_BYTES],
     "Any other text in a request": [sanitize.MAX_TEXT_BYTES],
     "`--reason`": [heartbeat.MAX_REASON],
-    "`--timeout`": [command.MAX_TIMEOUT_S],
+    "`--timeout`": [command.MAX_TIMEOUT_S, roll.MAX_TIMEOUT_S],
     "A field of a form": [form.MAX_INPUT_LENGTH],
     "The filter": [filter_bar.MAX_FILTER_LENGTH],
     "Clients of one daemon": [server.MAX_CLIENTS, server.RESERVED_ADMIN_SLOTS],
