@@ -115,7 +115,9 @@ def search(patches: list[Path], budget_s: float) -> Iterator[Discovery]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.tools.rediscover", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="python -m tests.tools.rediscover",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("patches", nargs="*", type=Path, metavar="PATCH", help="default: all in tests/data/defects")
     parser.add_argument("--cpu-seconds", type=float, default=3600, help="the total budget (default: 3600)")
