@@ -67,7 +67,7 @@ REFUSALS = {
     "roll-too-many-moves": "{group} would move {count} times, because the standby of other nodes displaces it. Leave "
     "one of them out with --skip",
     "roll-needs-stickiness": "{group} would move {count} times, because Pacemaker rebalances the groups at each "
-    "standby. To keep them in place: `hbctl config set resource-stickiness 100`",
+    "standby. To keep them in place: `hbctl config set resource-stickiness 100 --defaults resource`",
     "roll-loses-quorum": "the cluster cannot spare {node}: {reason}",
     "roll-standby-refused": "{node} cannot enter standby: {reason}",
     "roll-last-node": "{group} could not run without {node}",

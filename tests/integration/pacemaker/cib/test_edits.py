@@ -11,6 +11,8 @@ from hbcore.admin.change import cib
 from hbcore.api.requests.config import ListSettings, ShowConfig
 from hbcore.api.requests.constraint import ListConstraints
 from hbcore.api.schema.changes import DraftResult
+from hbcore.messages import format_message
+from tests.support.daemon.advice import extract_advice
 from tests.support.pacemaker.file_cluster import NODES, FileCluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_mon", "crm_simulate", "crm_verify")]
@@ -172,7 +174,8 @@ def test_properties_defaults_and_node_attributes(tmp_path: Path, monkeypatch: py
     rule = '<rule id="r" score="50"><expression id="e" attribute="site" operation="eq" value="far east"/></rule>'
     c = FileCluster(tmp_path, monkeypatch, "", WEB, f'<rsc_location id="l" rsc="web">{rule}</rsc_location>')
     assert list_effects(c.change("config set site 'far east' --node node2")) == [("move", "web", "node2")]
-    c.change("config set resource-stickiness=100 --defaults resource")
+    (advice,) = extract_advice(format_message("roll-needs-stickiness", group="web", count="3"), "")
+    c.change(advice.command)  # it sets resource-stickiness
     c.change("config set site 'far east' --node node3")
     assert list_effects(c.change("config set site --unset --node node2")) == [] and c.locate("web") == ["node2"]
     c.change("config set resource-stickiness --unset --defaults resource")
