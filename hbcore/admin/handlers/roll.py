@@ -99,6 +99,7 @@ def _require_valid(options: RollOptions) -> None:
         raise ControlError("roll-nothing-to-do")
     if b"\0" in options.run:
         raise ControlError("roll-bad-command")
+    options.require_no_password()
 
 
 def _require_tunnel(node: str) -> None:

@@ -263,6 +263,7 @@ class RollSession:
 
     async def plan_start(self, options: RollOptions) -> RollChange:
         """Preview a new roll, which every node must accept. Raises ControlError if it is refused."""
+        options.require_no_password()  # before a node has seen it
         earlier = await self._require_no_roll()
         plan = await self.fetch_plan(options)
         for node, link in self._links.items():

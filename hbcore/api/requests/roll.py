@@ -19,7 +19,7 @@ from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.changes import JobId
 from hbcore.api.schema.status import RollStatus, RollStep
 from hbcore.messages.time_format import format_duration_option
-from hbcore.redact import redact_by_context
+from hbcore.redact import has_command_secret, redact_by_context
 
 MAX_COMMAND_BYTES = 16 << 10
 DEFAULT_TIMEOUT_S = 900  # a server may spend ten minutes in its firmware
@@ -47,9 +47,17 @@ class RollOptions(OptionSet, frozen=True, kw_only=True):
     skip: list[_Name] = []
     timeout: Annotated[int, Meta(ge=1, le=MAX_TIMEOUT_S)] = DEFAULT_TIMEOUT_S
 
+    def require_no_password(self) -> None:
+        """Raise ControlError if the command has a password that would be refused in a hook.
+
+        The command is an argument of the shell on each node, and every user there can read those (proc(5)).
+        """
+        if has_command_secret(["/bin/sh", "-c", self.run.decode(errors="replace")]):
+            raise ControlError("roll-has-password")
+
     @property
     def has_secret(self) -> bool:
-        """True if the command contains a password that can be recognized by its context."""
+        """True if the command may contain a secret. Unlike `require_no_password`, this also suspects a checksum."""
         text = self.run.decode(errors="replace")
         return redact_by_context(text) != text
 

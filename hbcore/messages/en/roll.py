@@ -47,6 +47,8 @@ PREVIEW = {
 REFUSALS = {
     "roll-nothing-to-do": "a roll needs a command, a reboot or both",
     "roll-bad-command": "the command is empty, longer than 16 KiB, or contains a NUL character",
+    "roll-has-password": "the command contains a password, which every user of the nodes could see. Let the program "
+    "read it from a file",
     "roll-no-nodes": "every node is skipped",
     "roll-witness-sees-secret": "the command contains a password, which the witness {node} must not get. Read it from "
     "a file, or skip that node",

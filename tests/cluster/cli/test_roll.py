@@ -96,7 +96,7 @@ def get_advice(c: DatabaseCluster, node: str) -> dict[str, str]:
 def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> None:
     assert c.hbctl("node1", "standby", "node3").code == 0
     starts = len(c.starts())
-    script = f"{RECORD_TURN}\nprintf '%s\\n' \"a\tb '$0' [red] password=hunter2\" | tee /var/log/typed"
+    script = f"{RECORD_TURN}\nprintf '%s\\n' \"a\tb '$0' [red] password=$(echo hunter)2\" | tee /var/log/typed"
 
     boots = read_incarnations(c)
 
@@ -264,7 +264,7 @@ def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topolog
         starts = len(c.starts())
         assert "--stop-manual" in roll(c, "--run", RECORD_TURN, "--yes").err
         if topology.witnesses:
-            assert "the witness node3" in roll(c, "--run", "true --password=hunter2", "--stop-manual", "--yes").err
+            assert "the witness node3" in roll(c, "--run", "echo 'token: hunter2'", "--stop-manual", "--yes").err
         c.run(home, "touch", "/run/broken")
 
         command = f"{RECORD_TURN}; [ ! -e /run/broken ]"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from hbcore.api.client.roll import RollSession
 from hbcore.api.client.target import parse_socket
 from hbcore.api.errors import ControlError
@@ -46,6 +48,26 @@ def open_session() -> tuple[RollSession, dict[str, Node]]:
 async def test_planning_node_cannot_change_what_is_run() -> None:
     session, _ = open_session()
     assert (await session.fetch_plan(REBOOT)).options == REBOOT
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        b"mysql -uroot -pS3cretPass -e 'flush logs'",
+        b"curl -u admin:S3cret https://example.org/patch | sh",
+        b"curl -H 'Authorization: Bearer S3cret' https://example.org/patch",
+        b"subscription-manager register --username admin --password S3cret",
+        b"redis-cli -a S3cret save",
+        b"PGPASSWORD=S3cret psql",
+    ],
+)
+async def test_command_with_a_password_is_refused_before_any_node_is_asked(command: bytes) -> None:
+    session, nodes = open_session()
+    for node in nodes.values():
+        node.is_up = False
+    with pytest.raises(ControlError) as raised:
+        await session.plan_start(RollOptions(run=command))
+    assert raised.value.code == "roll-has-password"
 
 
 async def test_earlier_roll_of_a_skipped_node_does_not_stand_for_one_whose_node_reboots() -> None:
