@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
+from typing import get_args
 
 import click
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from hbcore.api.client.connection import query_node
 from hbcore.api.client.session import MANUAL_RETRY_CODES
 from hbcore.api.client.target import ConnectionTarget, parse_target
 from hbcore.api.errors import ControlError
+from hbcore.api.schema.actions import Scope
 from hbcore.messages import format_message
 
 HEAD_START_S = 1.0  # of the first node, so that a healthy cluster usually sees only its logins
@@ -69,6 +71,8 @@ def parse_saved_targets(name: str, texts: Sequence[str], *, sudo: bool) -> list[
 
 def needs_one_node(command: str, params: Mapping[str, object]) -> bool:
     """True if a command with these parameters acts on the node to which it is sent."""
+    if command in ("standby", "takeover") and params["scope"] is None and params["node"] in get_args(Scope):
+        return True  # `standby all` names a scope, and no node
     return command in NODE_COMMANDS and not params.get(NODE_COMMANDS[command])
 
 

@@ -63,7 +63,10 @@ def test_node_is_not_asked_to_fence_itself(
     assert [planner.call_count for planner in planners] == asked
 
 
-@pytest.mark.parametrize("command", ["standby", "cluster stop", "cluster force-quorum", "config set name x --local"])
+@pytest.mark.parametrize(
+    "command",
+    ["standby", "standby all", "takeover local", "cluster stop", "cluster force-quorum", "config set name x --local"],
+)
 def test_command_for_one_node_is_refused(servers: list[ServerThread], command: str) -> None:
     result = hbctl("--host", "shop", *command.split(), "--yes")
     assert result.returncode == 2 and "shop is a cluster" in result.stderr
