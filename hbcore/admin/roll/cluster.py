@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hbcore.admin.roll import planning, readiness
 from hbcore.api.client.public import ApiClient, connect
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.roll import GroupOrigin
+from hbcore.api.requests.roll import REASON, GroupOrigin
 from hbcore.api.schema.actions import NAME_LEVEL, UNDO_VERB, Action, ActionPlan
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus
@@ -20,7 +20,6 @@ from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import join_sentences
 from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange
 
-REASON = "hbctl cluster roll"
 SETTLE_TIMEOUT_S = 7500.0  # a database may take an hour to stop, and another to recover
 PROGRESS_INTERVAL_S = 10.0
 

@@ -26,6 +26,7 @@ from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.roll import (
+    REASON,
     AbandonRoll,
     DescribeRoll,
     JoinRoll,
@@ -155,6 +156,11 @@ class RollSession:
         self._cluster_name = status.display_name
         self._on_log = on_log
         self._entry_node = status.node
+        self._evacuated = {  # the nodes that may be having their turn; Pacemaker records no reason
+            item.subject
+            for item in status.state_overrides
+            if item.kind == "standby" and (status.is_pacemaker or item.reason.startswith(REASON))
+        }
         open_route = partial(connect, tool=tool, role=role, host_key_prompt=host_key_prompt, direct=True)
         self._links = {
             node.name: _NodeLink(list_routes(status, entries, node.name), open_route, may_log_in, node.witness)
@@ -248,6 +254,20 @@ class RollSession:
         if not self.has_answer:
             raise self.errors.get(self._entry_node) or next(iter(self.errors.values()))
         return self.progress
+
+    async def require_latest(self) -> RollProgress:
+        """Like `require_progress`, but also raise ControlError if there is no roll, or there may be a later one.
+
+        A node that a roll skips knows only of earlier ones. Their success must not be reported while the only node
+        of the present roll is rebooting.
+        """
+        progress = await self.require_progress()
+        if progress is None or progress.state == "done":
+            for node in sorted(self._evacuated & self.errors.keys()):
+                raise ControlError("roll-unreachable", node=node, error=self.errors[node])
+        if progress is None:
+            raise ControlError("roll-never")
+        return progress
 
     # -- Changes -------------------------------------------------------------------------------------------------------
 

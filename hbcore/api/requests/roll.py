@@ -21,6 +21,7 @@ from hbcore.api.schema.status import RollStatus, RollStep
 from hbcore.messages.time_format import format_duration_option
 from hbcore.redact import has_command_secret, redact_by_context
 
+REASON = "hbctl cluster roll"  # begins the reason of each command that a roll sends
 MAX_COMMAND_BYTES = 16 << 10
 DEFAULT_TIMEOUT_S = 900  # a server may spend ten minutes in its firmware
 MAX_TIMEOUT_S = 86400

@@ -125,9 +125,7 @@ class _Follower:
         return review_plan(self._invocation, ChangePlan(change.preview, apply))
 
     def attach(self) -> int:
-        progress = self._runner.run(self.session.require_progress())
-        if progress is None:
-            raise ControlError("roll-never")
+        progress = self._runner.run(self.session.require_latest())
         roll_id = progress.record.id
         self._entries[:] = [item for item in self._entries if self.session.get_roll_id(item[0]) == roll_id]
         if not self._invocation.json:
