@@ -406,7 +406,7 @@ def _run_action(action: Action) -> float:
             if (group.state, group.node) == ("started", action.node):
                 arrived_ms = 1000 * (time.monotonic() - began)
                 break
-            await asyncio.wait([settled], timeout=RETRY_INTERVAL_S)
+            await client.await_change()
         result = await settled
         if not result.ok:
             raise ControlError("group-test-no-effect", _join_messages(result.messages))
