@@ -24,6 +24,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.api.analysis.clocks import align_clocks
+from hbcore.api.analysis.health import may_run_elsewhere
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
@@ -221,6 +222,39 @@ def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[
     for step in sorted(steps, key=lambda step: (step.at, step.kind in START_KINDS)):
         replay.add(step)
     return replay.list_outages()
+
+
+def find_unlogged_outages(
+    events: Sequence[ClusterEvent], status: ClusterStatus, known: Iterable[Outage]
+) -> Iterator[Outage]:
+    """Yield an ongoing outage for each group that is down, and has had no event since the status's node started.
+
+    If all nodes lose power, none logs that the groups are lost, and `find_outages` learns of it only when they start
+    again. A report must not call the time in between free of outages.
+
+    Args:
+        events: The result of `prepare_events`.
+        status: The current status.
+        known: The result of `find_outages`.
+    """
+    boots = (event for event in events if (event.code, event.node) == ("daemon-started", status.node))
+    if (boot := max(boots, key=lambda event: event.at, default=None)) is None:
+        return
+    explained = {outage.group for outage in known if outage.until is None}
+    explained |= {event.subject for event in events if event.code in _GROUP_EVENTS and event.at >= boot.at}
+    for group in status.groups:
+        if group.is_down and group.name not in explained:
+            yield Outage(
+                group=group.name,
+                title=group.display_name,
+                cause="node-lost",
+                source=status.node,
+                since=max(boot.at, group.since or 0.0),  # it may have been added later
+                is_lower_bound=True,
+                is_confirmed=not may_run_elsewhere(status, group),
+                steps=(OutageStep(boot.at, "booted", status.node, text=boot.text),),
+                waiting="; ".join(reason.text for reason in group.reasons),
+            )
 
 
 def is_outage_event(event: ClusterEvent) -> bool:

@@ -10,6 +10,7 @@ from hbcore.api.analysis.outages import (
     SPLIT_BRAIN_CODES,
     Outage,
     find_outages,
+    find_unlogged_outages,
     format_total_downtime,
     hides_starts,
     prepare_events,
@@ -77,9 +78,11 @@ async def fetch_history(client: ApiClient, status: ClusterStatus, since: float) 
 
 def build_report(history: ClusterHistory, status: ClusterStatus, since: float, until: float) -> Report:
     """Return the outages and split brains between the Unix times `since` and `until`."""
-    outages = [outage for outage in find_outages(history.events, status) if outage.overlaps(since, until)]
-    outages.sort(key=lambda outage: outage.since)
-    events = [event for event in prepare_events(history.events, status) if since <= event.at <= until]
+    events = prepare_events(history.events, status)
+    outages = find_outages(history.events, status)
+    outages = [*outages, *find_unlogged_outages(events, status, outages)]
+    outages = sorted((outage for outage in outages if outage.overlaps(since, until)), key=lambda outage: outage.since)
+    events = [event for event in events if since <= event.at <= until]
     split_brains = [event for event in events if event.code in SPLIT_BRAIN_CODES]
     if any(device.agent in STORAGE_FENCE_AGENTS for device in status.fence_devices):
         # A node that was locked out also yields an exclusive group when it resumes, but raises no alarm.

@@ -9,6 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.outages import add_measured_downtime, find_outages
+from hbcore.api.client.history import ClusterHistory, HistoryCoverage
+from hbcore.api.client.report import build_report
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
@@ -101,6 +103,25 @@ def test_power_loss_of_all_nodes_is_an_outage_and_a_restart_of_hbcored_is_none()
     events = [STARTED, event(100.0, "node1", "daemon-started", "node1"), event(104.0, "node1", "group-started")]
     assert summarize(events, RUNNING) == [("node-lost", 100.0, 104.0, True)]
     assert summarize([*events, event(101.0, "node1", "group-found")], RUNNING) == []
+
+
+def test_report_lists_a_group_that_is_still_down_after_a_power_loss_of_all_nodes() -> None:
+    def list_reported(events: list[ClusterEvent], state: str, **fields: Any) -> list[tuple[float, float | None]]:
+        coverage = HistoryCoverage(
+            nodes=["node2"], errors={}, watched=[], damaged_records={}, unread_files={}, clock_offsets_s={}
+        )
+        current = status(500.0, state, None, **{"since": 99.0, **fields})
+        report = build_report(ClusterHistory(events, coverage), current, 0.0, 500.0)
+        return [(outage.since, outage.until) for outage in report.outages]
+
+    boot = event(100.0, "node2", "daemon-started", "node2", version="1")
+    assert list_reported([STARTED, boot], "stopped") == [(100.0, None)]
+    assert list_reported([boot], "stopped") == [(100.0, None)]  # its last start precedes what was fetched
+    assert list_reported([boot], "stopped", since=300.0) == [(300.0, None)]
+    assert list_reported([STARTED, boot], "stopped", target_state="stopped") == []
+    assert list_reported([STARTED, boot], "started") == []
+    shutdown = event(50.0, "node1", "group-stopping", why="leaving")
+    assert list_reported([STARTED, shutdown, boot], "stopped") == [(50.0, None)]
 
 
 def test_stop_of_a_dependent_for_its_primary_is_no_failure() -> None:
