@@ -748,6 +748,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         other_partitions: In the merged view, the nodes that have answered although they are cut off.
         refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
         roll: The responding node's part in the latest roll since it has booted; null if there is none.
+        is_commanding_leader: The node is executing a command that concerns Patroni's leader. Only its peers are told.
     """
 
     api: str
@@ -781,6 +782,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     refusals: list[CommandRefusal] = []
     label: str = ""
     roll: RollStatus | None = None
+    is_commanding_leader: bool = False
 
     @property
     def display_name(self) -> str:

@@ -20,7 +20,7 @@ from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.alarms import STATE_LOST
-from hbcore.api.analysis.cluster_view import merge_statuses
+from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.command_support import HBCORED, check_verb, list_verbs
 from hbcore.api.errors import ControlError, make_message
@@ -55,6 +55,7 @@ from hbcore.daemon.api import switchover
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.joining import await_join, must_await_join
+from hbcore.daemon.api.leader_commands import await_rivals
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.reasons import explain_awaited_proof
 from hbcore.daemon.api.refusals import build_command, build_step_args, describe_refusal, explain_blocker
@@ -161,6 +162,7 @@ class DaemonBackend:
         self._config_worker = config_worker
         self._last_ticket = int(time.time() * 1000)
         self._waiters = 0
+        self._leader_commands = 0  # how many are being planned for execution; see `leader_commands`
         self._journal = JournalReader()
         self._repetitions: dict[int, Repetition] = {}  # by command ID
 
@@ -172,7 +174,12 @@ class DaemonBackend:
         return self._build_status()
 
     def get_status_for_merging(self) -> ClusterStatus:
-        return self._build_status(for_merging=True)
+        is_commanding = self._leader_commands > 0 or self._is_switching_over
+        return replace(self._build_status(for_merging=True), is_commanding_leader=is_commanding)
+
+    @property
+    def _is_switching_over(self) -> bool:
+        return self._switchovers is not None and self._switchovers.is_busy
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return self._event_log.query(since, limit, local_only=local_only)
@@ -221,13 +228,17 @@ class DaemonBackend:
         return await self._journal.read(state.node_name, unit, paths, params)
 
     async def get_full_status(self) -> ClusterStatus:
+        peers = await self._fetch_peer_statuses()
+        return merge_statuses(self._build_status(), peers)
+
+    async def _fetch_peer_statuses(self) -> list[PeerStatus]:
         state = self._engine.state
         live = state.live_peers(clock.now_ns())
         in_contact, cut_off = await asyncio.gather(
             self._peers.fetch_statuses(live),
             self._peers.fetch_statuses(state.peers.keys() - live, LOST_PEER_TIMEOUT_S),
         )
-        return merge_statuses(self._build_status(), [*in_contact, *cut_off])
+        return [*in_contact, *cut_off]
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         local = [
@@ -268,8 +279,9 @@ class DaemonBackend:
             held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         disk_alarms = await self._fetch_disk_alarms() if action.verb in DISPLACING_VERBS else []
         strays = await self._fetch_groups_with_stray_copies() if action.verb in CLEARING_VERBS else set()
-        view = await self._fetch_patroni_view(action)
-        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held, strays, view)
+        peer_failures = await self._fetch_peer_failures(action)
+        view, has_rival = await self._fetch_patroni_view(action)
+        plan, api_plan = self._make_plan(action, peer_failures, held, strays, view, has_rival=has_rival)
         starts = plan.expected if isinstance(plan, CommandPlan) else ()
         warnings = [
             Message(code=alarm.code, text=alarm.text, text_ref=alarm.text_ref)
@@ -278,11 +290,18 @@ class DaemonBackend:
         ]
         return plan, replace(api_plan, warnings=[*api_plan.warnings, *warnings])
 
-    async def _fetch_patroni_view(self, action: Action) -> ClusterStatus | None:
-        """Return the merged view if the plan may depend on the replicas of a Patroni cluster."""
-        has_patroni = any(group.patroni_check for group in self._engine.state.config.groups)
-        is_needed = has_patroni and action.verb in (*switchover.VERBS, CommandVerb.IF_OFF)
-        return await self.get_full_status() if is_needed else None
+    async def _fetch_patroni_view(self, action: Action) -> tuple[ClusterStatus | None, bool]:
+        """Return the merged view if the plan may depend on Patroni, and whether a peer's command goes first."""
+        if self._concerns_leader(action):
+            peers, has_rival = await await_rivals(self._engine.state, self._fetch_peer_statuses)
+            return merge_statuses(self._build_status(), peers), has_rival
+        if action.verb == CommandVerb.IF_OFF and any(group.patroni_check for group in self._engine.state.config.groups):
+            return await self.get_full_status(), False
+        return None, False
+
+    def _concerns_leader(self, action: Action) -> bool:
+        command = self._to_command(action) if action.verb in switchover.VERBS else None
+        return isinstance(command, Command) and switchover.concerns_leader(self._engine.state, command)
 
     async def _fetch_disk_alarms(self) -> list[Alarm]:
         """Return the alarms of disks that are in use on a standby, where a start of their group would fail.
@@ -339,6 +358,8 @@ class DaemonBackend:
         held: Collection[str] = (),
         strays: Container[str] = (),
         patroni_view: ClusterStatus | None = None,
+        *,
+        has_rival: bool = False,
     ) -> tuple[CommandPlan | SwitchoverPlan | Repetition | None, ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
@@ -349,7 +370,7 @@ class DaemonBackend:
         state = self._engine.state
         now_ns = clock.now_ns()
         plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
-        is_busy = self._switchovers is not None and self._switchovers.is_busy
+        is_busy = has_rival or self._is_switching_over
         revised = switchover.revise_plan(state, plan, patroni_view, now_ns, is_busy=is_busy)
         if isinstance(revised, SwitchoverPlan):
             return revised, self._to_api_plan(action, revised.preview, held)
@@ -394,7 +415,12 @@ class DaemonBackend:
             if action.alarm.partition(" ")[0] == STATE_LOST:
                 self._step(events.StateConfirmed())
             return ActionResponse(accepted=True, plan=api_plan)
-        plan, api_plan = await self._plan(action)
+        count = int(self._concerns_leader(action))
+        self._leader_commands += count
+        try:
+            plan, api_plan = await self._plan(action)
+        finally:  # no peer is answered between this and the submission
+            self._leader_commands -= count
         if plan is None:
             refusal = api_plan.refusal or make_message("preview-only")
             return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))

@@ -57,6 +57,13 @@ class SwitchoverPlan(Struct, frozen=True):
     preview: CommandPlan
 
 
+def concerns_leader(state: EngineState, command: Command) -> bool:
+    """True if the command may begin with a switchover, or take away the target of one."""
+    moved = state.groups.get(command.group) if command.verb is CommandVerb.MOVE else None
+    groups = state.groups.values() if moved is None else [moved]
+    return command.verb in VERBS and any(group.definition.patroni_check for group in groups)
+
+
 def revise_plan(
     state: EngineState, plan: CommandPlan, status: ClusterStatus | None, now_ns: int, *, is_busy: bool
 ) -> SwitchoverPlan | CommandPlan:
@@ -65,9 +72,9 @@ def revise_plan(
     Args:
         state: The engine's state.
         plan: What the engine would do by itself.
-        status: The merged view. It is needed for `VERBS` and for a node's loss, if there is such a group.
+        status: The merged view. It is needed if `concerns_leader`, and for a node's loss if there is such a group.
         now_ns: The time.
-        is_busy: This node is carrying out a switchover, during which there is no leader to plan for.
+        is_busy: Another command concerns the leader. It may change the leader, or make the target ineligible.
     """
     command = plan.command
     if command.verb is CommandVerb.SHUTDOWN:
@@ -76,8 +83,7 @@ def revise_plan(
         return plan
     if command.verb is CommandVerb.IF_OFF:
         return _revise_node_loss(plan, status)
-    moved = state.groups.get(command.group) if command.verb is CommandVerb.MOVE else None
-    if is_busy and (moved is None or moved.definition.patroni_check):
+    if is_busy and concerns_leader(state, command):
         return CommandPlan(command, refused="switchover-in-progress", level=0)
     return _plan_switchovers(state, command, status, now_ns) or plan
 

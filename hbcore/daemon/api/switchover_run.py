@@ -108,7 +108,7 @@ class SwitchoverRunner:
             groups = (state.groups[name] for name in item.groups if name in state.groups)
             if all(is_started_on(state, group, item.target, now_ns) for group in groups):
                 return None
-            if state.is_standby(item.target):  # a command on another node has overtaken this one
+            if state.is_standby(item.target):  # by a command on a node that could not ask this one
                 break
             await asyncio.sleep(POLL_INTERVAL_S)
         return _make_unmet("switchover-not-followed", item)

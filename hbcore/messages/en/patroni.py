@@ -68,7 +68,8 @@ MESSAGES: dict[str, str] = {
     "see `hbctl status`",
     "switchover-no-replica": "{group} cannot leave {leader}, because no other node is known to be a synchronous "
     "replica; see `hbctl status`",
-    "switchover-in-progress": "A switchover is in progress; try again when it has finished",
+    "switchover-in-progress": "A switchover, or another command that concerns the leader, is in progress; try again "
+    "when it has finished",
     "switchover-pending": "Patroni is switching {group} over from {leader} to {node}",
     "switchover-failed": "Patroni has not confirmed the switchover of {group} to {node}: {error}",
     "switchover-not-followed": "Patroni has switched over, but {group} has not started on {node}; see `hbctl status`",
