@@ -133,6 +133,7 @@ class DaemonParts:
         self.inputs.accepted_risks = config.accepted_risks
         self.secrets = SecretMonitor(config, hello.node, Path(hello.config_dir))
         self.inputs.differing_secrets = self.secrets.differing
+        self.inputs.unusable_secrets = self.secrets.unusable
         self.key_holders = KeyHolders(state_dir, Path(hello.config_dir))
         self.inputs.former_key_holders = self.key_holders.former_members
         self.history = HistoryStore(hello.node, state_dir, self.runtime)

@@ -601,7 +601,14 @@ class GroupDef(Struct, frozen=True):
     @property
     def secret_files(self) -> tuple[str, ...]:
         """The paths of the files from which its resources, checks and hooks get secrets."""
-        users: tuple[Resource | CheckDef | Hook, ...] = (*self.resources, *self.disabled, *self.all_checks, *self.hooks)
+        switchover = self.patroni_check.secrets if self.patroni_check else ()
+        return (*self.required_secret_files, *(path for _, path in switchover))
+
+    @property
+    def required_secret_files(self) -> tuple[str, ...]:
+        """Those of `secret_files` without which it cannot run. Patroni's password serves only a switchover."""
+        checks = (check for check in self.all_checks if check.kind is not CheckKind.PATRONI)
+        users: tuple[Resource | CheckDef | Hook, ...] = (*self.resources, *self.disabled, *checks, *self.hooks)
         return tuple(path for user in users for _, path in user.secrets)
 
     @property

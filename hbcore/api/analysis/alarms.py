@@ -126,6 +126,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("config",             "cluster", "later"),
     Cause("membership",         "cluster", "no-failover"),
     Cause("secret",             "cluster", "later"),
+    Cause("patroni-password",   "node",    "no-switchover", command="config check"),
     Cause("old-keys",           "cluster", "old-keys",      command="cluster rotate-key"),
     Cause("restart",            "node",    "later"),
     Cause("unit",               "node",    "later"),
@@ -411,6 +412,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-patroni-no-replica":     AlarmKind("patroni", "warning", "group", LATER),
     "alarm-patroni-member":         AlarmKind("patroni", "warning", "group", LATER),
     "alarm-patroni-watchdog":       AlarmKind("patroni", "warning", "group", LATER),
+    "alarm-patroni-password":       AlarmKind("patroni-password", "warning", "host", LATER),
     "alarm-patroni-unlisted":       AlarmKind("patroni", "warning", "group", LATER),
     "alarm-patroni-unknown":        AlarmKind("patroni", "warning", "group", LATER),
     # Load balancers

@@ -17,7 +17,7 @@ from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
 from hbcore.config.mounts import find_mount_point, is_writable_local_mount
 from hbcore.daemon.api import alarm_summary, replicas
-from hbcore.daemon.api.patroni_alarms import add_patroni_alarms
+from hbcore.daemon.api.patroni_alarms import add_password_alarms, add_patroni_alarms
 from hbcore.daemon.api.reasons import (
     build_reason_args,
     describe_maintenance,
@@ -113,6 +113,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
     add_patroni_alarms(state, inputs.checks, alarm)
+    add_password_alarms(state, inputs.unusable_secrets, alarm)
     for name, event in inputs.split_brains.items():
         alarms.append(make_alarm(SPLIT_BRAIN_CODE, event.coded, event.at, name, node=state.node_name))
     for director in inputs.directors.values():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from hbcore.api.analysis.alarms import RaiseAlarm
 from hbcore.api.schema.status import CheckStatus
@@ -32,3 +32,12 @@ def add_patroni_alarms(state: EngineState, checks: Iterable[CheckStatus], alarm:
             alarm("alarm-patroni-async", name, **args)
         elif not any(member.in_sync for member in report.members):
             alarm("alarm-patroni-blocked" if report.strict else "alarm-patroni-no-replica", name, **args)
+
+
+def add_password_alarms(state: EngineState, unusable: Mapping[str, str], alarm: RaiseAlarm) -> None:
+    """Raise an alarm for each group whose password is in `unusable`, which has the reason by path."""
+    for group in state.config.list_groups_of(state.node_name):
+        for _, path in group.patroni_check.secrets if group.patroni_check else ():
+            if path in unusable:
+                args = {"group": group.display_name, "node": state.node_name, "path": path}
+                alarm("alarm-patroni-password", group.name, reason=unusable[path], **args)

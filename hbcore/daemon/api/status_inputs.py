@@ -65,6 +65,7 @@ class StatusInputs(Struct):
     scsi_key_error: str = ""  # ScsiKeyMonitor.error
     fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
+    unusable_secrets: Mapping[str, str] = field(default_factory=dict)  # SecretMonitor.unusable
     former_key_holders: Sequence[str] = ()  # KeyHolders.former_members
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
     unit_warnings: list[UnitWarning] = field(default_factory=list)

@@ -190,11 +190,11 @@ def _inspect_group(
 
 
 def _check_files(group: GroupDef, config_dir: Path, generated_units: GeneratedUnits) -> list[str]:
-    """Return a problem code for each missing agent of the group, and one if a secret file is unreadable."""
+    """Return a problem code for each missing agent of the group, and one if a secret that it needs is unusable."""
     agents = (find_agent(item, build_agent_paths(config_dir)) for item in group.resources if item.address is None)
     problems = [SCRIPT_MISSING for agent in agents if generated_units.check_missing(agent)]
     try:
-        for path in group.secret_files:
+        for path in group.required_secret_files:
             read_secret(config_dir / path)
     except OSError:
         problems.append(SECRET_MISSING)

@@ -2,8 +2,8 @@
 
 The monitor makes every secret of the configuration known to `hbcore.redact`, compares the resources' secrets with those
 of the peers, and fetches a missing shared secret from them. Digests are exchanged only through the tunnel, with the
-admin role: in a heartbeat or a status, they would let any viewer test guesses. `host_facts` blocks a group whose secret
-is unusable.
+admin role: in a heartbeat or a status, they would let any viewer test guesses. `host_facts` blocks a group that cannot
+run without an unusable secret.
 """
 
 from __future__ import annotations
@@ -45,11 +45,13 @@ class SecretMonitor:
 
     Attributes:
         differing: By peer, the paths of the secrets whose value is not the same as on this node.
+        unusable: Why each of the groups' secret files that cannot be used is so, by path.
     """
 
     def __init__(self, config: ClusterConfig, node: str, config_dir: Path) -> None:
         """Read the secrets. Create the monitor before any process is started whose output could contain one."""
         self.differing: dict[str, list[str]] = {}
+        self.unusable: dict[str, str] = {}
         self._config_dir = config_dir
         self._node = node
         self._peer_digests: dict[str, dict[str, str]] = {}  # a peer that does not answer keeps its last result
@@ -95,9 +97,14 @@ class SecretMonitor:
         return {path: hashlib.sha256(value.encode()).hexdigest() for path, value in self._read(self._compared).items()}
 
     def _read(self, paths: Iterable[str]) -> dict[str, str]:
-        """Return the usable secrets by path."""
+        """Return the usable secrets by path, and update `unusable`."""
         values = {}
         for path in paths:
-            with contextlib.suppress(OSError):
+            try:
                 values[path] = read_secret(self._config_dir / path)
+            except OSError as error:
+                if path in self._compared:  # a peer may ask for any name
+                    self.unusable[path] = error.strerror or ""
+            else:
+                self.unusable.pop(path, None)
         return values

@@ -44,6 +44,8 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-patroni-member": "Read Patroni's log on {node}",
     "alarm-patroni-watchdog": "{node} cannot become the leader of {group}, because Patroni cannot use its watchdog",
     "remedy-alarm-patroni-watchdog": "Let Patroni's user open the watchdog device on {node}",
+    "alarm-patroni-password": "{node} cannot use {path}, the password file for the switchovers of {group}: {reason}",
+    "remedy-alarm-patroni-password": "Restore {path} on {node}",
     "alarm-patroni-paused": "{group} cannot fail over, because Patroni is paused",
     "remedy-alarm-patroni-paused": "When the maintenance is over, run `patronictl resume`",
     "alarm-patroni-async": "A failover of {group} may lose commits, because they do not wait for a replica",
