@@ -82,6 +82,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("slow-start",         "group",   "clients",       view="logs"),
     Cause("no-leader",          "group",   "clients",       view="logs"),
     Cause("standby-leader",     "group",   "clients"),
+    Cause("offline-leader",     "group",   "clients"),
     Cause("check-failed",       "group",   "clients",       "fix-check", "group logs {group}", view="logs"),
     Cause("standby-check",      "group",   "redundancy",    "fix-check", "group logs {group}", view="logs"),
     Cause("stray-copy",         "group",   "data",          verb="cleanup"),
@@ -344,6 +345,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-failure-ignored":        AlarmKind("failure-ignored", "critical", "group", SOON),
     "alarm-no-leader":              AlarmKind("no-leader", "critical", "group", SOON),
     "alarm-standby-leader":         AlarmKind("standby-leader", "critical", "group", SOON),
+    "alarm-offline-leader":         AlarmKind("offline-leader", "critical", "group", SOON),
     "pcmk-no-primary":              AlarmKind("no-leader", "critical", "", 20.0, "contact"),  # outlasts a switchover
     "pcmk-demoted":                 AlarmKind("no-leader", "warning", "", LATER),
     "pcmk-few-primaries":           AlarmKind("instances", "warning", "", LATER),

@@ -564,9 +564,15 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Rais
     if not serving and leaders and all(map(state.is_standby, leaders)):
         alarm("alarm-standby-leader", name, group=display_name, node=leaders[0])
     elif not serving and health.is_barred_everywhere(state, group, now_ns):
-        code = "alarm-no-leader" if group.definition.follows_leader else "alarm-check-stopped"
-        barred = [node for node in live if not state.is_standby(node)]
-        alarm(code, name, group=display_name, nodes=abbreviate_names(barred))
+        barred = abbreviate_names([node for node in live if not state.is_standby(node)])
+        # The service outlives hbcored, and can stay or become the leader where no check reports that.
+        departed = [node for node in state.rank_nodes(group) if node not in live and state.peers[node].left]
+        if not group.definition.follows_leader:
+            alarm("alarm-check-stopped", name, group=display_name, nodes=barred)
+        elif departed:
+            alarm("alarm-offline-leader", name, group=display_name, nodes=abbreviate_names(departed), others=barred)
+        else:
+            alarm("alarm-no-leader", name, group=display_name, nodes=barred)
     elif standbys:
         alarm("alarm-check-standby", name, group=display_name, nodes=abbreviate_names(standbys))
     # In a switchover, the new leader's check may run before the old one's.

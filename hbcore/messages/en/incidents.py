@@ -43,6 +43,7 @@ MESSAGES: dict[str, str] = {
     "incident-data-disk-writes": "{group} cannot write to its disk",
     "incident-cannot-run": "{group} cannot run on {node}",
     "incident-no-leader": "{group} has no primary",
+    "incident-offline-leader": "the leader of {group} may be on an offline node",
     "incident-standby-leader": "the leader of {group} is in standby",
     "incident-check-failed": "a health check of {group} fails on {node}",
     "incident-standby-check": "a health check of {group} fails on standby {node}",

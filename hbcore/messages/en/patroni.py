@@ -58,6 +58,10 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-patroni-blocked": "Bring a replica back; `patronictl list` shows their states",
     "alarm-standby-leader": "{group} is stopped because its leader, {node}, is in standby",
     "remedy-alarm-standby-leader": "Run `hbctl online {node}`, or make another node the leader",
+    "alarm-offline-leader": "{group} is stopped because there is no healthy leader among {others}, and hbcored has "
+    "shut down on {nodes}",
+    "remedy-alarm-offline-leader": "Find the leader, for example with `patronictl list`. If it is on {nodes}, run "
+    "`hbctl cluster start` there, or make another node the leader",
     # Switchovers
     "plan-switchover": "by Patroni's switchover, which ends all sessions",
     "plan-follows-switchover": "with the group that switches over",

@@ -183,6 +183,10 @@ def test_stop_is_accepted_and_keeps_the_leader(site: PatroniSite, writer: SqlWri
     def stop_and_start() -> None:
         leader.run(f"hbctl cluster stop {scope} --yes")
         assert leader.run(f"{PSQL} 'SELECT pg_is_in_recovery()'") == "f\n"
+        if not scope:
+            replica = site.get_other(leader)
+            until(lambda: "alarm-offline-leader" in list_problems(replica), WAIT_S, 0.5)
+            print(replica.run("hbctl status", check=False))
         leader.run(f"hbctl cluster start {scope} --yes")
 
     site.check_fault(writer, f"cluster stop {scope}", stop_and_start)

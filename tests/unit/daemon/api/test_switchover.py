@@ -198,6 +198,22 @@ def test_leader_in_standby_raises_an_alarm_and_can_be_moved(sim: MajoritySim) ->
     assert all(isinstance(plan(sim, command), SwitchoverPlan) for command in DISPLACING[:4])
 
 
+def test_status_advises_starting_hbcored_on_the_leader_and_that_restores_the_address(sim: MajoritySim) -> None:
+    sim.node(1).request_shutdown()
+    sim.run(3)
+    status = status_of(sim.node(2))
+    assert status is not None and sim.owners() == []
+    incident = list_incidents(status)[0]
+    assert (incident.kind, incident.nodes) == ("offline-leader", ["node1"])
+    assert "`hbctl cluster start`" in incident.action.text.text
+    sim.node(1).start_hbcored()
+    sim.run(3)
+    assert sim.owners() == ["node1"]
+    elect(sim, 0)
+    sim.run(1)
+    assert list_incidents(build_view(sim))[0].kind == "no-leader"
+
+
 @pytest.mark.parametrize(("node", "steps"), [(1, [("stop", "node1"), ("mode", "node1")]), (2, [("mode", "node2")])])
 def test_shutdown_is_accepted_without_a_switchover(sim: MajoritySim, node: int, steps: list[tuple[str, str]]) -> None:
     result = plan(sim, Command(CommandVerb.SHUTDOWN), node=node)
