@@ -28,8 +28,10 @@ def is_failover(outage: Outage) -> bool:
 
 
 def _format_downtime(failovers: Sequence[Outage]) -> str:
-    """Return " (down 3.3 s)" for the longest of the downtimes."""
+    """Return " (down 3.3 s)" for the longest of the downtimes, or "" if that is unknown."""
     longest = max(failovers, key=lambda failover: failover.downtime_s or 0.0)
+    if longest.is_downtime_unknown:
+        return ""
     is_exact = not (longest.is_lower_bound or longest.is_approximate)
     code = "tui-failover-down-up-to" if is_exact and len(failovers) > 1 else "tui-failover-down"
     return f" ({format_message(code, duration=format_downtime(longest))})"

@@ -11,6 +11,9 @@ An outage begins with the first of these, and ends when the whole group has star
 - The detection of a failure. The service failed at some time before, so the downtime is only a lower bound.
 - The start of hbcored on its node, if no node was left to log the loss. That is a lower bound too.
 
+After Patroni's switchover, clients have also waited while the database stopped and was promoted, which no event dates.
+The few moments without an address say nothing about that wait, so such a downtime is shown as unknown.
+
 Nothing here does I/O or reads a clock. Times are Unix seconds, by the clock of the node whose status is given.
 """
 
@@ -77,6 +80,8 @@ _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "depende
 _EXACT_STOP_REASONS = {"", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES} - {"switchover"}
 _SWITCHOVER_CODES = ("asked-switchover", "switchover-abandoned")
 MAX_SWITCHOVER_S = 60.0  # from its request until the leader steps down
+# An address that is away for longer than a whole switchover usually takes is a useful lower bound again.
+MAX_UNKNOWN_DOWNTIME_S = 5.0
 
 _NODE_EVENTS: dict[str, StepKind] = {
     "peer-lost": "lost",
@@ -202,6 +207,12 @@ class Outage(Struct, frozen=True, kw_only=True):
         """The duration of a finished outage; None while it goes on."""
         return None if self.until is None else self.until - self.since
 
+    @property
+    def is_downtime_unknown(self) -> bool:
+        """True for a switchover in which `downtime_s` may be only a small part of what clients have waited."""
+        is_brief = self.downtime_s is not None and self.downtime_s < MAX_UNKNOWN_DOWNTIME_S
+        return is_brief and self.steps[0].reason == "switchover"
+
     def overlaps(self, since: float, until: float) -> bool:
         """True if the group was down at some time in that period."""
         return self.since <= until and (self.until is None or self.until >= since)
@@ -318,6 +329,8 @@ def format_downtime(outage: Outage, now: float = 0.0) -> str:
 
 def format_total_downtime(outages: Sequence[Outage], now: float) -> str:
     """Like `format_downtime`, for the sum of several outages."""
+    if outages and all(outage.is_downtime_unknown for outage in outages):
+        return coded("downtime-unknown")
     seconds = sum(max(0.0, (now if outage.until is None else outage.until) - outage.since) for outage in outages)
     is_approximate = any(outage.is_approximate for outage in outages)
     if is_approximate and seconds < 60:

@@ -7,6 +7,7 @@ MESSAGES: dict[str, str] = {
     "downtime-seconds": "{seconds} s",
     "downtime-milliseconds": "{ms} ms",
     "downtime-at-least": "at least {duration}",
+    "downtime-unknown": "an unknown time",
     "downtime-last-time": "{duration} last time",
     "downtime-about": "about {duration}",
     "full-stop": "{text}.",

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.outages import add_measured_downtime, find_outages
+from hbcore.api.analysis.outages import add_measured_downtime, find_outages, format_downtime, format_total_downtime
 from hbcore.api.client.history import ClusterHistory, HistoryCoverage
 from hbcore.api.client.report import build_report
 from hbcore.api.schema.actions import PlannedEffect
@@ -343,3 +343,13 @@ def test_change_of_leader_is_planned_only_if_a_command_has_asked_for_it(
     change = [event(100.0, "node1", "group-stopping", why="not-leader-here"), event(101.0, "node2", "group-started")]
     events = [STARTED, *(event(at, "node2", code) for at, code in requests), *change]
     assert summarize(events, RUNNING) == [(cause, 100.0, 101.0, True)]
+
+
+def test_switchover_has_no_figure_unless_its_address_stayed_away() -> None:
+    stop = [STARTED, event(97.0, "node1", "asked-switchover")]
+    stop.append(event(100.0, "node1", "group-stopping", why="not-leader-here"))
+    (brief,) = find_outages([*stop, event(100.3, "node2", "group-started")], RUNNING)
+    (long,) = find_outages([*stop, event(130.0, "node2", "group-started")], RUNNING)
+    assert format_downtime(brief) == format_total_downtime([brief, brief], 0.0) == coded("downtime-unknown")
+    assert format_downtime(long) == "at least 30.0 s"
+    assert format_total_downtime([brief, long], 0.0) == "at least 30.3 s"
