@@ -14,7 +14,7 @@ from __future__ import annotations
 import hmac
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -34,7 +34,7 @@ from hbcore.host.net import procfs_net
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.model.config import Address, has_errors
+from hbcore.model.config import Address, GroupDef, has_errors
 from hbcore.model.timing import PROFILES
 from hbcore.paths import TUNNEL_KEY
 from hbcore.redact import mask_secrets
@@ -115,7 +115,9 @@ def _create(directory: Path, settings: dict[str, str], secret_path: str) -> None
     secret = _read_secret(secret_path)
     texts |= render_keys(secret)
     texts["ha.cf"] = _render_ha_cf(nodes, settings.get(PING, ""))  # last, since it marks the configuration as complete
-    _check_addresses(texts)
+    groups = parse_draft({name: text.encode() for name, text in texts.items()}).groups
+    _check_addresses(groups)
+    _check_peers(nodes, groups)
     with create_files(directory, texts):
         # Before the slow checks, or a kill during them would leave files that seem to be the administrator's own.
         atomic_file.write(directory / ORIGIN_FILE, ORIGIN_FORMAT, Origin(settings, _compute_fingerprint(secret)))
@@ -125,15 +127,32 @@ def _create(directory: Path, settings: dict[str, str], secret_path: str) -> None
             raise ControlError("image-variables-invalid", errors="\n".join(errors))
 
 
-def _check_addresses(texts: Mapping[str, str]) -> None:
+def _check_addresses(groups: Iterable[GroupDef]) -> None:
     """Refuse what hbcored would run, but is most likely a mistake, while the variable can still be corrected."""
-    for group in parse_draft({name: text.encode() for name, text in texts.items()}).groups:
+    for group in groups:
         for vip in group.addresses:
             _require_subnet(vip)
         for check in group.checks:
             host = urlsplit(check.target if "://" in check.target else f"//{check.target}").hostname
             if any(host == vip.ip for vip in group.addresses):
                 raise ControlError("image-check-virtual-ip", ip=host)
+
+
+def _check_peers(nodes: Mapping[str, str], groups: Iterable[GroupDef]) -> None:
+    """Refuse an address that no other host of this subnet can have. This node would start alone, and stay so.
+
+    The peers are not asked, because they may be down, or not have their containers yet.
+    """
+    own = nodes[get_local_node_name()]
+    subnet = next(subnet for subnet, _ in procfs_net.list_connected_subnets() if ip_address(own) in subnet)
+    taken = {*procfs_net.list_local_addresses(), *(vip.ip for group in groups for vip in group.addresses)}
+    if subnet.num_addresses > 2:  # RFC 3021
+        taken |= {str(subnet.network_address), str(subnet.broadcast_address)}
+    for node, ip in nodes.items():
+        if ip_address(ip) not in subnet:
+            raise ControlError("image-peer-no-subnet", node=node, ip=ip, subnet=str(subnet))
+        if ip != own and ip in taken:
+            raise ControlError("image-peer-not-host", node=node, ip=ip)
 
 
 def _require_subnet(vip: Address) -> None:

@@ -25,6 +25,10 @@ MESSAGES: dict[str, str] = {
     "container its name with --hostname. It also needs --network host.",
     "image-address-absent": "HB_NODES gives {node} the address {ip}, which no interface has. Correct it, or add "
     "--network host.",
+    "image-peer-no-subnet": "HB_NODES gives {node} the address {ip}, which is not in this host's subnet {subnet}. "
+    "Correct it, or mount a configuration: docs/recipes/image.md",
+    "image-peer-not-host": "HB_NODES gives {node} the address {ip}, which is a virtual IP, or belongs to this host or "
+    "to the whole subnet. Correct it.",
     "image-address-no-subnet": "HB_ADDRESSES has {ip}, which is not in a subnet of this host. Correct it, or write it "
     "as ADDRESS/MASK/DEVICE.",
     "image-address-no-device": "HB_ADDRESSES names the interface {device}, but this host has only: {devices}.",
