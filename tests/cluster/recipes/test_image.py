@@ -86,6 +86,9 @@ def read_refusal(host: Container, command: str) -> str:
 def test_address_moves_and_never_answers_twice(cluster: RecipeCluster) -> None:
     node1, node2, _ = cluster.nodes.values()
     cluster.run_section(PAGE, "Test it")
+    # Pulse locks its memory only if it has real-time scheduling, which the test's cgroup may deny.
+    lock_memory = "from hbcore.host.process.realtime import lock_memory; print(lock_memory())"
+    assert node1.run(f"podman exec hbtui /usr/lib/hbtui/bin/python -c '{lock_memory}'") == "\n"
     faults: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
         "stop": (partial(node1.run, "podman stop hbtui"), partial(node1.run, "podman start hbtui")),
         "kill": (partial(node1.run, "podman kill hbtui"), partial(node1.run, "podman start hbtui")),
