@@ -79,14 +79,14 @@ class Dashboard(Screen[None]):
 
     def compose(self) -> ComposeResult:
         self.top_bar, self.tab_bar, self.notice_bar = Bar(id="top"), ActionBar(id="tabs"), Bar(id="notice")
-        self.alarm_bar, self.maintenance_bar = ActionBar(id="alarms"), ActionBar(id="maintenance")
+        self.alarm_bar, self.banner_bar = ActionBar(id="alarms"), ActionBar(id="banner")
         self.explanation_bar = Bar(id="explanation")
         self.message_row = MessageRow(id="message")
         self.body, self.demo_bar, self.footer = Container(self.tab, id="body"), DemoBar(), Footer()
         yield from (self.top_bar, self.tab_bar, self.alarm_bar, self.explanation_bar)
         yield self.notice_bar
         yield self.body
-        yield self.maintenance_bar
+        yield self.banner_bar
         yield self.message_row
         yield self.filter_bar
         yield self.demo_bar
@@ -225,16 +225,16 @@ class Dashboard(Screen[None]):
         self.tab_bar.show_parts(*zip(texts, (action for action, __ in actions), strict=True))
 
     def _paint_notices(self, entries: Sequence[IncidentEntry]) -> None:
-        """Paint the incident or the forecast, the maintenance, and the timeline or the state of the connection."""
+        """Paint the incident or the forecast, a maintenance or roll, and the timeline or the connection's state."""
         model = self.model
         source = self.model.source
         width = self.size.width
         self._forecast_selection = model.overview_selection
         title_action, alarms_key = self._find_action("ui.alarm")
-        overrides_action, overrides_key = self._find_action("ui.overrides")
+        banner_action, overrides_key = self._find_action("ui.overrides")
         alarm: Cell = ()
         explanation: list[Cell] = []
-        maintenance: Cell = ()
+        banner: Cell = ()
         if (status := source.status) is None:
             lines = wrap_runs(self._describe_connection(), width - 1)
         else:
@@ -251,13 +251,17 @@ class Dashboard(Screen[None]):
                 title_action = self.app.get_action("node.simulate_loss")
             elif not model.incidents.entries:
                 alarm = ((f" {format_message('tui-no-incidents')}", "muted"),)
-            maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
+            banner = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
+            # A page has its own use for the space, and the history does not record when a roll ends.
+            if not banner and self.page is None and not model.stale and model.history_point is None:
+                banner_action, roll_key = self._find_action("cluster.roll")
+                banner = header.render_roll_line(status, roll_key, model.glyphs, width)
             lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
             explanation = headline.pad_explanation(explanation, self._explanation_height, model.glyphs, width)
             alarm = alarm or ((" ", "text"),)
         self.alarm_bar.show_parts((alarm, title_action))
         self.explanation_bar.show(explanation)
-        self.maintenance_bar.show_parts((maintenance, overrides_action))
+        self.banner_bar.show_parts((banner, banner_action))
         self.notice_bar.show(lines)
 
     @property

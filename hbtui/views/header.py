@@ -1,4 +1,4 @@
-"""Render the header: the top line with the verdict, the tab bar and the maintenance banner.
+"""Render the header: the top line with the verdict, the tab bar, and the banner of a maintenance or a roll.
 
 In a narrow terminal, the least important parts are dropped first. The verdict and the age of stale data are always
 shown, in words as well as in color.
@@ -267,6 +267,17 @@ def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, wid
     if not names:
         return ()
     text = format_message("tui-maintenance-banner", names=", ".join(names))
-    suffix: Cell = ((key, "key"), (f" {_('Overrides')} ", "text"))
+    return _render_banner(glyphs.pause, text, key, _("Overrides"), glyphs, width)
+
+
+def render_roll_line(status: ClusterStatus, key: str, glyphs: Glyphs, width: int) -> Cell:
+    """Return the banner of a running roll, whose page `key` opens; empty if there is none."""
+    if status.roll is None or not status.roll.is_active:
+        return ()
+    return _render_banner(glyphs.busy, format_message("roll-tui-banner"), key, _("Roll"), glyphs, width)
+
+
+def _render_banner(glyph: str, text: str, key: str, label: str, glyphs: Glyphs, width: int) -> Cell:
+    suffix: Cell = ((key, "key"), (f" {label} ", "text"))
     available = max(8, width - line_width(suffix) - 3 - MIN_GAP_WIDTH)
-    return justify(((f" {glyphs.pause} {truncate(text, available, glyphs)}", "calm"),), suffix, width)
+    return justify(((f" {glyph} {truncate(text, available, glyphs)}", "calm"),), suffix, width)

@@ -19,13 +19,15 @@ from textual.color import Color
 
 from hbcore.api.schema.agents import OperationOutput, OutputParams
 from hbcore.api.schema.base import ActorInfo
-from hbcore.api.schema.status import Alarm
+from hbcore.api.schema.status import Alarm, RollStatus
+from hbcore.messages import format_message
 from hbtui.data.node_views import DualRun
 from hbtui.views.glyphs import ASCII
 from screens.app import FRAME_INTERVAL_S, HbApp
 from screens.dialogs.confirm import ConfirmDialog
 from screens.pages.alarms import AlarmsPage
 from screens.pages.detail import DetailPage
+from screens.pages.roll import RollPage
 from screens.tabs.events import EventsTab
 from screens.tabs.overview import OverviewTab
 from tests.support.tui.memory_cluster import (
@@ -173,6 +175,17 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         await tui.shows("node1 lost contact")
         tui.app.repaint()
         assert len(bells) == 1 and "web" in tui.lines[find_line(tui, "Overrides")]
+
+
+async def test_overview_says_that_a_roll_is_running_and_leads_to_its_page() -> None:
+    banner = format_message("roll-tui-banner")
+    roll = RollStatus(id="1", attempt=1, state="running", step="waiting", is_active=True)
+    async with running_tui(NARROW, shop_status()) as tui:
+        for is_active in (True, False, True):
+            tui.cluster.update_status(roll=msgspec.structs.replace(roll, is_active=is_active))
+            await (tui.shows if is_active else tui.hides)(banner)
+        await click_on(tui, banner)
+        await tui.until(lambda: isinstance(tui.app.view, RollPage))
 
 
 async def test_headline_explains_the_worst_incident_and_offers_its_next_action() -> None:

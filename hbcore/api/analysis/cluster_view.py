@@ -68,7 +68,7 @@ class PeerStatus(Struct, frozen=True):
 def merge_statuses(status: ClusterStatus, peers: Iterable[PeerStatus]) -> ClusterStatus:
     """Return `status`, completed from the current statuses of other nodes.
 
-    Pacemaker's status describes the whole partition already, so it only gains `other_partitions`.
+    Pacemaker's status describes the whole partition already, so it only gains `other_partitions` and `roll`.
     """
     current = _select_peers(status, peers)
     if not current:
@@ -76,9 +76,12 @@ def merge_statuses(status: ClusterStatus, peers: Iterable[PeerStatus]) -> Cluste
     statuses = {status.node: status} | {name: peer.status for name, peer in current.items()}
     own_side, *other_sides = _split_by_contact(statuses)
     status = replace(status, other_partitions=[_describe_partition(side, current) for side in other_sides])
+    members = {name: peer for name, peer in current.items() if name in own_side}
+    if status.roll is None or status.roll.state not in ("running", "stopped"):  # the roll may skip this node
+        rolls = (peer.status.roll for peer in members.values())
+        status = replace(status, roll=next((roll for roll in rolls if roll and roll.is_active), status.roll))
     if status.is_pacemaker:
         return status
-    members = {name: peer for name, peer in current.items() if name in own_side}
     # In the order of the configuration, so that the result does not depend on which node is asked.
     side = [statuses[node.name] for node in status.nodes if node.name in own_side]
     merged = replace(
@@ -163,7 +166,7 @@ def _restrict_witness(peer: PeerStatus) -> PeerStatus:
     ]
     alarms = status.alarms[:MAX_WITNESS_ALARMS]
     status = replace(status, nodes=nodes, alarms=alarms, groups=[], fence_devices=[], checks=[], replicas=[])
-    return replace(peer, status=status)
+    return replace(peer, status=replace(status, roll=None))
 
 
 def _split_by_contact(statuses: Mapping[str, ClusterStatus]) -> list[list[str]]:

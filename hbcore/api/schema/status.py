@@ -747,7 +747,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         accepted_risks: The acceptances in the responding node's configuration.
         other_partitions: In the merged view, the nodes that have answered although they are cut off.
         refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
-        roll: The responding node's part in the latest roll since it has booted; null if there is none.
+        roll: The responding node's part in the latest roll since it has booted; null if there is none. In the merged
+            view, another node's part in a running roll that this one skips.
         is_commanding_leader: The node is executing a command that concerns Patroni's leader. Only its peers are told.
     """
 

@@ -137,6 +137,7 @@ TUI = {
     "roll-label-done": "done",
     "roll-label-unknown": "no answer",
     "roll-tui-intro": "Each node in turn: standby, your command, reboot, checks, back online.",
+    "roll-tui-banner": "A roll is running: the nodes are patched or rebooted in turn",
     "roll-tui-loading": "Asking the cluster for the plan...",
     "roll-tui-no-plan": "No plan for all nodes.",
     "roll-tui-refused": "A roll of all nodes would be refused: {reason}",

@@ -19,6 +19,7 @@ from hbcore.api.schema.status import (
     LastServed,
     NodeStatus,
     Quorum,
+    RollStatus,
     VersionRef,
 )
 from tests.support.tui.memory_cluster import healthy_status, make_group
@@ -194,3 +195,11 @@ def test_node_speaks_only_for_what_it_has_served_with_the_same_configuration() -
         assert merge(*order).groups[0].last_served == [own, untested, earlier]
     outdated = replace(node3, nodes=[replace(node, config_version=VersionRef(number=7)) for node in node3.nodes])
     assert merge(node1, node2, outdated).groups[0].last_served == [own, untested]
+
+
+def test_node_that_a_roll_skips_shows_it_while_it_runs() -> None:
+    running = RollStatus(id="2", attempt=1, state="running", step="running", is_active=True)
+    earlier = RollStatus(id="1", attempt=1, state="done", step="done")
+    for own, other, expected in ((None, running, running), (earlier, running, running), (None, earlier, None)):
+        peer = PeerStatus(replace(status_of("node2"), roll=other), AT)
+        assert merge_statuses(replace(status_of("node1"), roll=own), [peer]).roll == expected
