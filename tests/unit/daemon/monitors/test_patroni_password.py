@@ -34,7 +34,10 @@ async def test_alarm_lasts_until_the_password_is_usable(tmp_path: Path) -> None:
     monitor = SecretMonitor(config, node, tmp_path)
 
     async def list_alarms() -> list[str]:
-        with mock.patch("hbcore.daemon.monitors.secrets.sleep_until_tick", side_effect=EOFError), pytest.raises(EOFError):
+        with (
+            mock.patch("hbcore.daemon.monitors.secrets.sleep_until_tick", side_effect=EOFError),
+            pytest.raises(EOFError),
+        ):
             await monitor.watch(mock.AsyncMock(return_value={}), mock.Mock())
         alarm = mock.Mock()
         add_password_alarms(mock.Mock(config=config, node_name=node), monitor.unusable, alarm)
