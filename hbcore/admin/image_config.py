@@ -6,7 +6,8 @@ would count as a history that has diverged (docs/design/configuration.md#version
 comments, and do not come from `hbcore.admin.first_config`.
 
 After the first start, the files are the configuration, and hbctl may have changed them. A changed variable is refused,
-because applying it could undo such a change, and ignoring it would mislead. The keys do follow a new secret.
+because applying it could undo such a change, and ignoring it would mislead. The keys do follow a new secret, and an
+unedited ha.cf follows a peer's address, because a typing error in that often shows only once the node runs.
 """
 
 from __future__ import annotations
@@ -80,6 +81,7 @@ def prepare_config(directory: Path, environ: Mapping[str, str]) -> bool:
             raise ControlError("image-variables-unused", variable=next(iter(settings)), dir=directory)
         return False
     if settings:
+        origin = _follow_peers(directory, origin, settings)
         _require_unchanged(directory, origin.settings, settings)
     if settings or SECRET_FILE in variables or os.path.lexists(secret_path):
         _follow_secret(directory, origin, _read_secret(secret_path))
@@ -223,6 +225,24 @@ def _render_ha_cf(nodes: Mapping[str, str], ping: str) -> str:
     lines += [f"ping {ping}"] if ping else []
     lines += ["auto_failback on", *(f"node {name}" for name in nodes)]
     return "\n".join(lines) + "\n"
+
+
+def _follow_peers(directory: Path, origin: Origin, settings: dict[str, str]) -> Origin:
+    """Write ha.cf again if only the addresses of peers have changed, and it has no edit. Return the origin then."""
+    first = origin.settings
+    if NODES not in settings or settings == first or settings | {NODES: first[NODES]} != first:
+        return origin
+    old, new, node = parse_nodes(first[NODES]), parse_nodes(settings[NODES]), get_local_node_name()
+    if list(old) != list(new) or old.get(node) != new.get(node):
+        return origin
+    files, ping = VersionStore(directory).read_files(), settings.get(PING, "")
+    if files["ha.cf"] != _render_ha_cf(old, ping).encode():
+        return origin
+    _check_peers(new, parse_draft(files).groups)
+    atomic_file.write_bytes(directory / "ha.cf", _render_ha_cf(new, ping).encode(), PRIVATE_MODE)
+    origin = Origin(settings, origin.fingerprint)
+    atomic_file.write(directory / ORIGIN_FILE, ORIGIN_FORMAT, origin)
+    return origin
 
 
 def _require_unchanged(directory: Path, first: Mapping[str, str], settings: Mapping[str, str]) -> None:

@@ -159,8 +159,12 @@ def test_edits_outlast_upgrades_and_rebuilds_and_mistakes_are_refused(cluster: R
             print(f"outage during the upgrade of {host.name}: {outage_s:.2f} s")
             assert NEXT_VERSION in host.run(f"{HBCTL} --version")
 
-    # node2 loses its volumes, and node3 continues with a mounted copy of its files, without variables or a secret.
-    node2.run(f"{removal.script}podman volume rm hbtui-config hbtui-state\n{command}")
+    # node2 loses its volumes, and is first given a wrong address for node1.
+    mistyped = command.replace(f"node1={NET}.1,", f"node1={NET}.11,")
+    node2.run(f"{removal.script}podman volume rm hbtui-config hbtui-state\n{mistyped}")
+    until(lambda: node2.execute(f"{HBCTL} node list").returncode == 0, WAIT_S, 1)
+    node2.run(removal.script + command)
+    # node3 continues with a mounted copy of its files, without variables or a secret.
     node3.run(f"podman cp hbtui:/etc/ha.d /srv\n{removal.script}")
     mounted = re.sub(r"--env \S+|--volume /etc/hbtui.secret\S+", "", command).replace("hbtui-config", "/srv/ha.d")
     node3.run(mounted)

@@ -166,6 +166,24 @@ def test_node_list_may_follow_an_added_node() -> None:
 
 
 @in_namespace
+def test_address_of_a_peer_can_be_corrected_until_ha_cf_is_edited() -> None:
+    with become_node2() as (directory, variables):
+        mistyped = variables | {"HB_NODES": "node1=10.0.0.11,node2=10.0.0.2"}
+        expected = directory.with_name("expected")
+        expected.mkdir()
+        prepare_config(expected, variables)
+        prepare_config(directory, mistyped)
+        outside = variables | {"HB_NODES": "node1=10.0.1.1,node2=10.0.0.2"}
+        assert find_refusal(directory, outside) == "image-peer-no-subnet"
+        assert find_refusal(directory, variables | {"HB_CHECK": "80"}) == "image-variable-changed"
+        assert not prepare_config(directory, variables)
+        assert read_files(directory) == read_files(expected)
+        with (directory / "ha.cf").open("a") as file:
+            file.write("udpport 1694\n")
+        assert find_refusal(directory, mistyped) == "image-variable-changed"
+
+
+@in_namespace
 def test_new_secret_replaces_only_the_keys() -> None:
     with become_node2() as (directory, variables):
         prepare_config(directory, variables)
