@@ -2,34 +2,42 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 from unittest import mock
 
 import pytest
+import yaml
 
 from hbcore.daemon.api.patroni_alarms import add_password_alarms
 from hbcore.daemon.monitors import host_facts
 from hbcore.daemon.monitors.generated_units import GeneratedUnits
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.engine.groups.blockers import SECRET_MISSING
+from hbcore.model.config import ClusterConfig
 from tests.support.config.profiles import parse_valid
 
-CHECKS = """checks:
-  pg: {patroni: 'http://127.0.0.1:8008', user: patroni, password_file: secrets/patroni}
-  pool: {run: /bin/true, secrets: {PASSWORD: secrets/patroni}}
-"""
+PATRONI: dict[str, object] = {
+    "pg": {"patroni": "http://127.0.0.1:8008", "user": "patroni", "password_file": "secrets/patroni"}
+}
+POOL: dict[str, object] = {"pool": {"run": "/bin/true", "secrets": {"PASSWORD": "secrets/patroni"}}}
 
 
-@pytest.mark.parametrize(("checks", "problems"), [("pg", []), ("pg, pool", [SECRET_MISSING])])
+def build_config(checks: Mapping[str, object]) -> ClusterConfig:
+    groups = {"10.0.0.1": {"checks": list(checks), "all_fail": "stop"}}
+    return parse_valid("", yaml.safe_dump({"checks": checks, "groups": groups}), "node1 10.0.0.1\n")
+
+
+@pytest.mark.parametrize(("checks", "problems"), [(PATRONI, []), (PATRONI | POOL, [SECRET_MISSING])])
 def test_missing_password_blocks_the_group_only_if_something_else_needs_it(
-    tmp_path: Path, checks: str, problems: list[str]
+    tmp_path: Path, checks: Mapping[str, object], problems: list[str]
 ) -> None:
-    (group,) = parse_valid("", f"{CHECKS}groups:\n  10.0.0.1: {{checks: [{checks}], all_fail: stop}}\n").groups
+    (group,) = build_config(checks).groups
     assert host_facts._check_files(group, tmp_path, GeneratedUnits()) == problems
 
 
 async def test_alarm_lasts_until_the_password_is_usable(tmp_path: Path) -> None:
-    config = parse_valid("", f"{CHECKS}groups:\n  10.0.0.1: {{checks: [pg], all_fail: stop}}\n")
+    config = build_config(PATRONI)
     node, path = config.nodes[0], tmp_path / "secrets/patroni"
     monitor = SecretMonitor(config, node, tmp_path)
 
