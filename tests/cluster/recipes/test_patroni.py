@@ -9,11 +9,13 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from hbcore.messages import format_message
 from tests.support.cluster.containers import VIP, Container
 from tests.support.cluster.patroni import PAGE, PATRONICTL, PAUSE_S, PSQL, PatroniSite, list_problems, read_view
 from tests.support.cluster.queries import until
@@ -64,6 +66,33 @@ def test_command_switches_over(site: PatroniSite, writer: SqlWriter, command: st
 
     site.check_fault(writer, command, switch_over)
     assert site.wait_healthy() is replica
+
+
+def test_standby_of_both_servers_at_once_is_accepted_on_one(site: PatroniSite, writer: SqlWriter) -> None:
+    def race() -> None:
+        with ThreadPoolExecutor() as pool:
+            results = list(pool.map(lambda node: node.execute("hbctl standby --yes"), site.servers))
+        assert sorted(result.returncode for result in results) == [0, 1], results
+        standby = site.servers[results[1].returncode == 0]
+        writer.wait_for_writes(site.get_other(standby).name, WAIT_S, count=20)
+        standby.run("hbctl online")
+
+    site.check_fault(writer, "two standbys", race)
+
+
+def test_new_leader_gets_the_address_without_its_password(site: PatroniSite, writer: SqlWriter) -> None:
+    leader = site.wait_healthy()
+    replica = site.get_other(leader)
+
+    def switch_over() -> None:
+        replica.run("mv /etc/patroni/api-password /root")
+        until(lambda: "alarm-patroni-password" in list_problems(leader), WAIT_S, 0.5)
+        leader.run("hbctl group move pg --yes")
+        writer.wait_for_writes(replica.name, WAIT_S)
+        replica.run("mv /root/api-password /etc/patroni")
+
+    site.check_fault(writer, "no password", switch_over)
+    assert f"for {format_message('downtime-unknown')}" in " ".join(leader.run("hbctl report").split())
 
 
 def lose_power(site: PatroniSite, writer: SqlWriter, run: int) -> None:
