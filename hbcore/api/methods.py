@@ -66,7 +66,7 @@ from hbcore.api.schema.replication import (
     ValidateConfigParams,
     ValidateConfigResult,
 )
-from hbcore.api.schema.status import ChecksParams, CheckStatus, ClusterStatus, FullStatusParams
+from hbcore.api.schema.status import ChecksParams, CheckStatus, ClusterStatus, FullStatusParams, StatusForPeer
 
 
 class MethodSpec(msgspec.Struct, frozen=True):
@@ -111,7 +111,7 @@ METHODS: dict[str, MethodSpec] = {
     "apply": MethodSpec(ApplyParams, JobStatus, "admin", is_config=True),
     "job": MethodSpec(JobParams, JobStatus, "admin", is_config=True),
     # A node calls this on the others to answer "full-status". A group that runs elsewhere is only outlined.
-    "status-for-merging": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
+    "status-for-merging": MethodSpec(EmptyPayload, StatusForPeer, "viewer"),
     # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(ConfigVersionsParams, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),

@@ -91,7 +91,7 @@ from hbcore.api.schema.replication import (
     ValidateConfigParams,
     ValidateConfigResult,
 )
-from hbcore.api.schema.status import ClusterStatus, FullStatusParams
+from hbcore.api.schema.status import ClusterStatus, FullStatusParams, StatusForPeer
 
 T = TypeVar("T")
 FileContents = Mapping[str, bytes | None]  # as in `ConfigVersionInfo.files`
@@ -172,7 +172,7 @@ class ApiClient:
     async def get_status_for_merging(self) -> ClusterStatus:
         """Return at least those parts of the node's status that another node's merged view takes from it."""
         try:
-            return await self._call("status-for-merging", EmptyPayload(), ClusterStatus)
+            return await self._call("status-for-merging", EmptyPayload(), StatusForPeer)
         except ControlError as error:
             if error.code != "no-such-method":
                 raise

@@ -749,7 +749,6 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         refusals: The commands that the state suggests, but that the responding node would refuse. They are not advised.
         roll: The responding node's part in the latest roll since it has booted; null if there is none. In the merged
             view, another node's part in a running roll that this one skips.
-        is_commanding_leader: The node is executing a command that concerns Patroni's leader. Only its peers are told.
     """
 
     api: str
@@ -783,7 +782,6 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     refusals: list[CommandRefusal] = []
     label: str = ""
     roll: RollStatus | None = None
-    is_commanding_leader: bool = False
 
     @property
     def display_name(self) -> str:
@@ -851,6 +849,16 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     def software(self) -> str:
         """The name and version of the cluster software."""
         return self.version if self.is_pacemaker else f"hbcore {self.version}".strip()
+
+
+class StatusForPeer(ClusterStatus, frozen=True, kw_only=True):
+    """The result of "status-for-merging". What it adds concerns only other nodes, and is never stored.
+
+    Attributes:
+        is_commanding_leader: The node is executing a command that concerns Patroni's leader.
+    """
+
+    is_commanding_leader: bool = False
 
 
 class FullStatusParams(ApiStruct, frozen=True, kw_only=True):

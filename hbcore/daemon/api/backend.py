@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
@@ -48,7 +48,7 @@ from hbcore.api.schema.events import ArchiveParams, ClusterEvent, HistoryParams,
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.replication import ExpectChangeParams, ForecastParams
-from hbcore.api.schema.status import Alarm, ClusterStatus
+from hbcore.api.schema.status import Alarm, ClusterStatus, StatusForPeer
 from hbcore.api.server.change_signal import ChangeSignal
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api import switchover
@@ -173,9 +173,9 @@ class DaemonBackend:
     def get_status(self) -> ClusterStatus:
         return self._build_status()
 
-    def get_status_for_merging(self) -> ClusterStatus:
+    def get_status_for_merging(self) -> StatusForPeer:
         is_commanding = self._leader_commands > 0 or self._is_switching_over
-        return replace(self._build_status(for_merging=True), is_commanding_leader=is_commanding)
+        return StatusForPeer(**asdict(self._build_status(for_merging=True)), is_commanding_leader=is_commanding)
 
     @property
     def _is_switching_over(self) -> bool:

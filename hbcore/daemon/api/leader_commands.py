@@ -3,7 +3,7 @@
 A switchover takes seconds, and the engine learns of its command only afterwards. Another node would meanwhile accept
 the standby of the target, and the new leader would get no address. See docs/design/administration.md#switchovers.
 
-This is Lamport's one-bit algorithm for mutual exclusion. A node sets `ClusterStatus.is_commanding_leader` before it
+This is Lamport's one-bit algorithm for mutual exclusion. A node sets `StatusForPeer.is_commanding_leader` before it
 reads the statuses of its peers, and clears it only once the command is in its engine or has failed. Of two such nodes,
 the one that reads later therefore sees either the other's flag or its result. If each sees the other's flag, the one
 whose name sorts last gives way.
@@ -19,7 +19,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from hbcore.api.analysis.cluster_view import PeerStatus
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus, StatusForPeer
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 
@@ -37,7 +37,7 @@ async def await_rivals(
         peers = await fetch()
         live = state.live_peers(clock.now_ns())
         rivals = [peer.status for peer in peers if peer.status.node in live and _is_rival(state, peer.status)]
-        is_outranked = any(rival.is_commanding_leader and rival.node < state.node_name for rival in rivals)
+        is_outranked = any(_is_commanding(rival) and rival.node < state.node_name for rival in rivals)
         if not rivals or is_outranked or time.monotonic() >= deadline_s:
             return peers, bool(rivals)
         await asyncio.sleep(POLL_INTERVAL_S)
@@ -46,6 +46,8 @@ async def await_rivals(
 def _is_rival(state: EngineState, peer: ClusterStatus) -> bool:
     """True if the peer is executing a command, or has a standby that its heartbeats have yet to bring here."""
     standbys = (item.subject for item in peer.state_overrides if item.kind == "standby")
-    return peer.is_commanding_leader or any(
-        node in state.config.nodes and not state.is_standby(node) for node in standbys
-    )
+    return _is_commanding(peer) or any(node in state.config.nodes and not state.is_standby(node) for node in standbys)
+
+
+def _is_commanding(peer: ClusterStatus) -> bool:
+    return isinstance(peer, StatusForPeer) and peer.is_commanding_leader
