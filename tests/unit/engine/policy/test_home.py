@@ -153,6 +153,26 @@ def test_group_has_no_home_after_every_node_has_lost_its_state_file(nodes: int) 
     assert sim.owners() == ["node2"]
 
 
+@both_modes
+@pytest.mark.parametrize("is_first_home_up", [True, False])
+def test_home_that_loses_its_state_file_keeps_a_group_that_was_added_elsewhere(
+    nodes: int, is_first_home_up: bool
+) -> None:
+    sim = start_on_node2(nodes)
+    if not is_first_home_up:
+        sim.node(1).request_shutdown()
+        sim.run(2)
+    machine = sim.node(2)
+    services = set(machine.kernel.services)
+    assert machine.hot_restart(replace(machine.config, overrides=(HomeOverride(WEB, "node1", version=9),))) == ""
+    machine.kernel.stored = StoredState(is_lost=True)
+    for _ in range(300):
+        sim.run(0.01)
+        assert machine.kernel.services == services
+    home = get_engine(sim, 2).state.overrides.get(HomeOverride, WEB)
+    assert home is not None and (home.node, sim.owners()) == ("node2", ["node2"])
+
+
 def test_home_of_a_pair_that_boots_alone_needs_a_command() -> None:
     sim = start_on_node2(2)
     sim.node(2).power_off()
