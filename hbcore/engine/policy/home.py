@@ -13,6 +13,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
@@ -67,8 +69,17 @@ def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> st
 
 
 def _get_stored_home(state: EngineState, group: Group) -> str:
+    """Return the stored home, or "". The one that a version carries yields to a running group until the comparison.
+
+    `group add` commits the first home, and a move does not update that copy. A node that has lost its state file would
+    take it for the current one, and stop the database that was moved to it.
+    """
     home = state.overrides.get(HomeOverride, group.name)
-    return home.node if home is not None else ""
+    if home is None:
+        return ""
+    if state.has_compared_homes or home.node == state.node_name or not group.lifecycle.is_managed:
+        return home.node
+    return "" if replace(home, subject=_get_identity(state, group)) in state.config.overrides else home.node
 
 
 def _get_override(state: EngineState, group: Group) -> Override | None:
