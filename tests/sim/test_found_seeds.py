@@ -39,6 +39,8 @@ SEEDS = {
     "the former home is lost during a move": ("lasting", 2156272),
     "the daemon of a deaf owner crashes": ("lasting", 2302966),
     "the second version of a move awaits a hot restart": ("edits", 1752421),
+    "the standby restarts while the owner sends only ARP": ("lasting", 2362207),
+    "the shutdown of the owner goes unheard": ("lasting", 2362214),
 }
 
 

@@ -172,13 +172,25 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
 
     ARP replies renew the lease, so a firewall that drops all input would otherwise keep the group here. The peer probes
     at the full rate only while it hears this node, has connectivity and can run the group.
+
+    If all output is dropped instead, `_is_mute` applies only until the peer restarts, because its new heartbeats are
+    not trusted. Its slower probes do not show that it can run the group, so its last report must.
     """
-    return (
-        not group.exclusive
-        and inputs.peer is PeerState.LOST
-        and inputs.connectivity is Connectivity.FAILED
-        and group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns)
-    )
+    if group.exclusive or inputs.peer is not PeerState.LOST or inputs.connectivity is not Connectivity.FAILED:
+        return False
+    if group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns):
+        return True
+    return inputs.peer_ready and _is_peer_waiting(state, group, now_ns)
+
+
+def _is_peer_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the lost peer has connectivity, and only this node's replies keep it from taking over.
+
+    Its probes are the evidence: a standby stops sending them within two deadtimes if it has no connectivity. With a
+    delayed failover, it also sends them while it may not take over.
+    """
+    limit_ns = max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
+    return not group.definition.takeover_delay_ns and group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns
 
 
 def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
@@ -298,17 +310,14 @@ def _find_obstruction(state: EngineState, group: Group, inputs: DecisionInputs, 
     it serves nobody, and gets only as long as a suspended group.
 
     Otherwise this is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it.
-    The peer's probes are the evidence instead: a standby stops sending them within two deadtimes if it has no
-    connectivity.
     """
     is_cut_off = inputs.peer is PeerState.LOST and inputs.connectivity is Connectivity.FAILED
     if group.phase is not GroupPhase.FOUND or group.exclusive or not is_cut_off:
         return None
-    lifecycle, limit_ns = group.lifecycle, max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
-    if lifecycle.is_managed and lifecycle.has_lost_addresses and now_ns - lifecycle.since_ns >= limit_ns:
+    lifecycle = group.lifecycle
+    if lifecycle.is_managed and lifecycle.has_lost_addresses and now_ns - lifecycle.since_ns >= state.lease.grace_ns:
         return OwnershipLoss.ISOLATED
-    is_peer_waiting = group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns
-    return OwnershipLoss.ONE_WAY_CLAIM if is_peer_waiting and not group.definition.takeover_delay_ns else None
+    return OwnershipLoss.ONE_WAY_CLAIM if _is_peer_waiting(state, group, now_ns) else None
 
 
 def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

@@ -64,13 +64,16 @@ def await_service(world: SimWorld) -> None:
     """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
     L1 reports a violation only after about a minute. A repair or a command during that time could hide the defect.
-    The operator only completes the end of a maintenance, which by design waits while a stray copy runs.
+    The operator only ends two waits that are by design: that of a maintenance while a stray copy runs, and that for a
+    node of a pair whose shutdown went unheard, which is not fenced while its host answers.
     """
     strict = world.checker.strict
     assert strict is not None
 
     def has_verdict() -> bool:
         for machine in world.machines:
+            if machine.clean_exit and machine.powered:
+                fence_answering_node(machine)
             for override in machine.engine.state.overrides.all() if machine.engine is not None else ():
                 if isinstance(override, MaintenanceOverride) and override.ending:
                     _stop_surplus_copy(machine, override.subject)

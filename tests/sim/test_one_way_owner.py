@@ -1,0 +1,55 @@
+"""A firewall cuts off the owner of a non-exclusive group in one direction, and a process crashes before the release."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import GroupDef
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import SLOW_TIMING, build_cluster, with_ping_node, with_short_waits
+from tests.support.sim.invariants.liveness import is_serving
+from tests.support.sim.invariants.majority import MajorityChecker
+
+
+def start_cluster(nodes: int) -> tuple[SimWorld, GroupDef]:
+    config = replace(build_cluster(nodes), timing=SLOW_TIMING)
+    world = SimWorld(with_short_waits(with_ping_node(config)), MajorityChecker())
+    (group,) = world.config.groups
+    for machine in world.machines:
+        machine.boot()
+    world.run(4)
+    assert is_serving(world.machines[0], group)
+    return world, group
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_deaf_owner_releases_a_group_that_its_new_daemon_has_found(nodes: int) -> None:
+    world, group = start_cluster(nodes)
+    owner = world.machines[0]
+
+    world.network.interface_faults[owner.index, "eth0"] = "no-rx"
+    world.run(2)  # its lease has expired
+    owner.kill_daemon()
+    world.run(15)
+
+    assert any(is_serving(peer, group) for peer in owner.peers)
+    assert not world.has_resources(owner, group.name)
+    assert world.checker.violations == []
+
+
+@pytest.mark.parametrize("is_standby_ready", [True, False])
+def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(is_standby_ready: bool) -> None:
+    world, group = start_cluster(2)
+    owner, standby = world.machines
+    if not is_standby_ready:
+        standby.run_command(CommandVerb.STANDBY, standby.name)
+        world.run(1)
+
+    world.network.output_dropped.add(owner.index)
+    world.crash(standby, "pulse")
+    world.run(30)
+
+    assert world.active_nodes(group.name) == [standby.index if is_standby_ready else owner.index]
+    assert world.checker.violations == []
