@@ -292,17 +292,17 @@ class Guard:
 
     def begin_packet_renewal(self, leases: Collection[LeasedAddresses]) -> RenewalResult:
         """Like `begin_renewal`, with a packet. It is FAILED unless exactly these leases share one timeout."""
-        addresses, packets = tuple(leases), self._packets
+        addresses, packets, cached = tuple(leases), self._packets, self._shared
         self._packet_lease_count = len(addresses)
-        if packets is None or not self._has_packet_rules or self._shared is None:
+        if packets is None or not self._has_packet_rules or cached is None:
             return RenewalResult.FAILED
         with contextlib.suppress(OSError):
-            if guard_update.are_exactly_shared(addresses, self._shared) and packets.add_token():
+            if guard_update.are_exactly_shared(addresses, cached) and packets.add_token():
                 # The cache is validated after the token was added, because a later reload deletes the token.
                 shared = self._read_shared_elements()
                 self.ruleset_unchanged = self._shared_generation == self._generation
                 self._has_packet_rules = self._has_packet_rules or packets.is_installed()
-                if self._has_packet_rules and guard_update.are_exactly_shared(addresses, shared):
+                if self._has_packet_rules and (shared is cached or guard_update.are_exactly_shared(addresses, shared)):
                     return RenewalResult.DONE
         return RenewalResult.FAILED
 

@@ -21,10 +21,12 @@ a mark and sending a raw frame both need privileges. Pulse imports this module, 
 
 from __future__ import annotations
 
+import functools
+import itertools
 import os
 import socket
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from hbcore.host.firewall.guard_ruleset import (
     ARP_ALIVE,
@@ -116,13 +118,13 @@ class PacketRenewer:
         """Begin a renewal with a new nonce. Return True if the kernel has added it."""
         self._serial = (self._serial + 1) % _NONCE_COUNT
         self._send(_BEGIN_MARK | self._token_ms)
-        return all(self._has_element(nft_set, self._nonce) for nft_set in _NONCES.values())
+        return self._is_listed_in_all(_NONCES.values())
 
     def extend(self, timeout_ms: int) -> bool:
         """Finish the renewal with a result of `select_timeout`. Return True if the kernel has updated `alive`."""
         self._unconfirmed = self._nonce
         self._send(_EXTEND_MARK | timeout_ms)
-        if all(self._has_element(nft_set, self._nonce) for nft_set in _RECEIPTS.values()):
+        if self._is_listed_in_all(_RECEIPTS.values()):
             self._unconfirmed = b""
         return not self._unconfirmed
 
@@ -139,16 +141,20 @@ class PacketRenewer:
     def _send(self, mark: int) -> None:
         """Send a frame to each of the guard's two tables, because a rule can update only the sets of its own."""
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
-        self._socket.send(_build_arp_frame(self._nonce))
-        self._socket.send(_build_ip_frame(self._nonce))
+        for frame in _build_frames(self._nonce):
+            self._socket.send(frame)
 
     def _read_rules(self) -> list[bytes]:
         return [body for family in FAMILIES for body in self._query(nftables.get_rules(family, TABLE, _CHAIN))]
 
+    def _is_listed_in_all(self, sets: Iterable[NftSet]) -> bool:
+        return all(map(self._has_element, sets, itertools.repeat(self._nonce)))
+
     def _has_element(self, nft_set: NftSet, key: bytes) -> bool:
-        with suppress_enoent():
+        try:
             return bool(self._query(nft_set.get_element(key)))
-        return False
+        except FileNotFoundError:
+            return False
 
 
 def _build_chain(family: int, token_ms: int, timeouts_ms: Sequence[int]) -> NftChain:
@@ -184,6 +190,11 @@ def _build_chain(family: int, token_ms: int, timeouts_ms: Sequence[int]) -> NftC
         updates = (step for load_key in load_keys for step in (*load_key, nftables.update_set(alive.name, ms)))
         rules.append((*match_mark(_EXTEND_MARK | ms), *updates, *add_receipt, nftables.drop()))
     return NftChain(family, _CHAIN, _HOOKS[family], _PRIORITY, tuple(rules))
+
+
+@functools.lru_cache(maxsize=1)  # the two steps of a renewal differ only in the mark
+def _build_frames(nonce: bytes) -> tuple[bytes, bytes]:
+    return _build_arp_frame(nonce), _build_ip_frame(nonce)
 
 
 def _build_arp_frame(nonce: bytes) -> bytes:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 import itertools
 import struct
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -77,6 +77,11 @@ def _pack_nested(kind: int, *parts: bytes) -> bytes:
 
 def _pack_str(kind: int, text: str) -> bytes:
     return codec.pack_attribute(kind, text.encode() + b"\0")
+
+
+@functools.lru_cache(maxsize=64)  # each lease renewal names the same sets
+def _pack_set_name(table: str, name: str) -> bytes:
+    return _pack_str(1, table) + _pack_str(2, name)
 
 
 def _pack_u32(kind: int, value: int) -> bytes:
@@ -156,7 +161,7 @@ def add_set(
     """
     flags = _pack_u32(3, _HAS_TIMEOUT | dynamic * _IS_DYNAMIC) + _pack_u64(11, timeout_ms) if timeout_ms else b""
     key_type = _TYPE_INTEGER if raw else KEY_TYPES[key_bytes]
-    body = _pack_str(1, table) + _pack_str(2, name) + flags + _pack_u32(4, key_type) + _pack_u32(5, key_bytes)
+    body = _pack_set_name(table, name) + flags + _pack_u32(4, key_type) + _pack_u32(5, key_bytes)
     user_data = codec.pack_attribute(13, _pack_raw_typeof(key_bytes)) if raw else b""
     return NftMessage(_NEWSET, codec.NLM_F_CREATE, family, body, _pack_u32(10, 1) + user_data)
 
@@ -231,8 +236,7 @@ def _build_element_messages(
 ) -> list[NftMessage]:
     parts = (elements[start : start + _MAX_ELEMENTS] for start in range(0, len(elements), _MAX_ELEMENTS))
     return [
-        NftMessage(kind, flags, family, _pack_str(1, table) + _pack_str(2, name) + _pack_nested(_ELEMENTS, *part))
-        for part in parts
+        NftMessage(kind, flags, family, _pack_set_name(table, name) + _pack_nested(_ELEMENTS, *part)) for part in parts
     ]
 
 
@@ -305,7 +309,7 @@ def jump(chain: str) -> bytes:
 
 def get_object(add_message: NftMessage) -> NftMessage:
     """Build a query for the table, chain or set that `add_message` creates. Each GET type is its NEW type plus one."""
-    return NftMessage(add_message.kind + 1, codec.NLM_F_ACK, add_message.family, add_message.body)
+    return NftMessage(add_message.kind + 1, 0, add_message.family, add_message.body)
 
 
 def get_rules(family: int, table: str, chain: str) -> NftMessage:
@@ -313,20 +317,20 @@ def get_rules(family: int, table: str, chain: str) -> NftMessage:
 
 
 def get_elements(family: int, table: str, name: str) -> NftMessage:
-    return NftMessage(_GETSETELEM, codec.NLM_F_DUMP, family, _pack_str(1, table) + _pack_str(2, name))
+    return NftMessage(_GETSETELEM, codec.NLM_F_DUMP, family, _pack_set_name(table, name))
 
 
 def get_element(family: int, table: str, name: str, key: bytes) -> NftMessage:
-    return NftMessage(
-        _GETSETELEM,
-        codec.NLM_F_ACK,
-        family,
-        _pack_str(1, table) + _pack_str(2, name) + _pack_nested(_ELEMENTS, _pack_element(key)),
-    )
+    return NftMessage(_GETSETELEM, 0, family, _pack_set_name(table, name) + _pack_single_element(key))
+
+
+@functools.lru_cache(maxsize=1)  # a renewal looks for its token in four sets
+def _pack_single_element(key: bytes) -> bytes:
+    return _pack_nested(_ELEMENTS, _pack_element(key))
 
 
 def get_generation() -> NftMessage:
-    return NftMessage(_GETGEN, codec.NLM_F_ACK, 0, b"")
+    return NftMessage(_GETGEN, 0, 0, b"")
 
 
 def parse_keys(body: bytes) -> set[bytes]:
@@ -350,6 +354,7 @@ def parse_remaining_ms(body: bytes) -> int:
     return int.from_bytes(raw, "big")
 
 
+@functools.lru_cache(maxsize=1)  # each lease renewal reads the generation, which rarely changes
 def parse_generation(body: bytes) -> int:
     return int.from_bytes(find_attribute(body, 1), "big")
 
@@ -396,8 +401,10 @@ def _pack_with_header(kind: int, flags: int, sequence: int, family: int, resourc
     return codec.pack_message(kind, flags, sequence, _NFGENMSG.pack(family, 0, resource) + body)
 
 
-def parse_replies(packet: bytes) -> Iterator[NftReply]:
+def parse_replies(packet: bytes) -> list[NftReply]:
+    replies = []
     for kind, flags, sequence, _, payload in codec.iter_messages(packet):
         if len(payload) < _NFGENMSG.size:  # too short for an errno or an nfgenmsg
-            return
-        yield NftReply(kind, flags, sequence, payload)
+            break
+        replies.append(NftReply(kind, flags, sequence, payload))
+    return replies

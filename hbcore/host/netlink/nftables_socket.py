@@ -25,6 +25,7 @@ _MAX_REPLY_BYTES = 1 << 20  # enough for 65,000 set elements
 _MIN_PACKET_COST_BYTES = 256  # the least that a packet counts against _MAX_REPLY_BYTES
 _MAX_DUMP_ATTEMPTS = 4  # a dump is repeated if a commit interrupts it
 
+_MSG_TRUNC = int(socket.MSG_TRUNC)  # the operators of an IntFlag run in Python, and cost as much as the system call
 _NETLINK_NETFILTER, _SOL_NETLINK, _CAP_ACK = 12, 270, 10
 # Enough for the gates of 10,000 addresses. Without the privilege for SO_SNDBUFFORCE, the buffer holds 2,000.
 _SNDBUFFORCE, _SEND_BUFFER_BYTES = (32, 1 << 20)
@@ -86,7 +87,11 @@ class NftSocket:
         return rejections
 
     def query(self, request: NftMessage) -> list[bytes]:
-        """Send a GET request and return the encoded attributes of each object in the reply."""
+        """Send a GET request and return the encoded attributes of each object in the reply.
+
+        The kernel answers a request for one object with either that object or an error. No acknowledgment is needed
+        to tell them apart, and reading one would double the cost of the five queries in each lease renewal.
+        """
         for _ in range(_MAX_DUMP_ATTEMPTS):
             sequence = self._allocate_sequences(1)
             self._send(nftables.pack_message(request, sequence))
@@ -100,6 +105,8 @@ class NftSocket:
                     if reply.code:
                         raise _make_os_error(reply.code)
                     break
+                if not request.flags & codec.NLM_F_DUMP:
+                    return [reply.body]
                 bodies.append(reply.body)
             if consistent:
                 return bodies
@@ -118,7 +125,7 @@ class NftSocket:
                 self._reopen()
                 raise _make_os_error(errno.ETIMEDOUT) from None
             received_bytes += max(len(packet), _MIN_PACKET_COST_BYTES)
-            if sender[0] == 0 and not flags & socket.MSG_TRUNC:  # from the kernel, and not truncated
+            if sender[0] == 0 and not flags & _MSG_TRUNC:  # from the kernel, and not truncated
                 yield from nftables.parse_replies(packet)
         self._reopen()
         raise _make_os_error(errno.EMSGSIZE)

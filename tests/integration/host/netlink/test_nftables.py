@@ -87,6 +87,21 @@ def test_stale_reply_is_not_matched_to_the_next_request() -> None:
         nft_socket.query(nftables.get_object(nftables.add_table(nftables.INET, "nowhere")))
 
 
+@in_namespace
+def test_query_for_one_object_leaves_no_reply_unread() -> None:
+    """Unread acknowledgments would fill the receive buffer, or be read at the expense of the next query."""
+    assert Guard().install_gates([Gate("10.0.0.1")]) == ""
+    nft_socket = NftSocket()
+    for request in (
+        nftables.get_generation(),
+        nftables.get_object(nftables.add_table(nftables.INET, TABLE)),
+        nftables.get_element(nftables.INET, TABLE, "gated4", socket.inet_aton("10.0.0.1")),
+    ):
+        assert len(nft_socket.query(request)) == 1
+        with pytest.raises(BlockingIOError):
+            nft_socket._sock.recv(1)
+
+
 @pytest.mark.system
 @in_namespace
 def test_missing_reply_times_out_and_the_socket_is_reopened() -> None:
