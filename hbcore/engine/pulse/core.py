@@ -322,7 +322,7 @@ class PulseCore:
     @property
     def last_heard_ns(self) -> int:
         """The arrival time of the latest accepted heartbeat from any peer."""
-        return max(peer.last_heard_ns for peer in self.peers.values())
+        return max([peer.last_heard_ns for peer in self.peers.values()])
 
     def take_snapshot(self) -> PulseSnapshot:
         """Return the state from which a new daemon continues. Later changes reach it as events."""
@@ -602,14 +602,8 @@ class PulseCore:
         self._send_times[seq & ECHO_SEQ_MASK] = self._last_sent_ns
         while len(self._send_times) > MAX_SEND_TIMES:
             self._send_times.popitem(last=False)
-        echoes = (
-            ()
-            if refused
-            else tuple(
-                echo for node, peer in self.peers.items() if (echo := peer.build_echo(node, now_ns, seq)) is not None
-            )
-        )
-        self._last_header = replace(self._last_header, seq=seq, echoes=echoes)
+        echoes = [] if refused else [peer.build_echo(node, now_ns, seq) for node, peer in self.peers.items()]
+        self._last_header = replace(self._last_header, seq=seq, echoes=tuple(filter(None, echoes)))
         report = self._advertised.apply(report, now_ns)
         if self.handover.is_waiting:
             report = replace(report, is_handing_over=True)

@@ -117,6 +117,10 @@ class Lease(Struct):
     verified_until_ns: int = 0
 
 
+def _is_extended_by_pings(spec: HeldLease) -> bool:
+    return bool(spec.ping_target) and not spec.needs_majority
+
+
 class LeaseTable:
     """The leases of all groups that this node owns.
 
@@ -225,6 +229,8 @@ class LeaseTable:
             peer_left: The peer announced a clean shutdown.
             majority_ns: The latest time at which a majority is known to have voted for this node, by group wire ID.
         """
+        if not self.by_group:
+            return []
         majority_ns = majority_ns or {}
         all_evidence = (echo_ns, peer_left, *last_answered_ns.values(), *majority_ns.values())
         if all_evidence == self._last_evidence and now_ns < self._unchanged_until_ns:
@@ -253,11 +259,8 @@ class LeaseTable:
                 expired.append(lease)
                 continue
             lease.until_ns = max(lease.until_ns, until_ns)
-        effects = (
-            self._expire_leases(expired, now_ns, refused=False)
-            + self._renew_gates(now_ns)
-            + self._refresh_addresses(now_ns)
-        )
+        effects = self._expire_leases(expired, now_ns, refused=False) if expired else []
+        effects += self._renew_gates(now_ns) + self._refresh_addresses(now_ns)
         self._last_evidence, self._unchanged_until_ns = all_evidence, self._next_change_ns()
         return effects
 
@@ -267,15 +270,19 @@ class LeaseTable:
         Returns 0, which disables the shortcut in `renew_leases()`, if a lease depends on votes or has no ping target.
         The latter is extended by the mere passage of time.
         """
-        active = [lease for lease in self.by_group.values() if not lease.expired_ns]
-        if not all(lease.spec.ping_target and not lease.spec.needs_majority for lease in active):
-            return 0
-        expiry_times = [lease.until_ns for lease in active]
-        return min(
-            expiry_times
-            + [lease.refreshed_ns + address_refresh_ns(self._timing) for lease in active if lease.spec.removable],
-            default=0,
-        )
+        change_ns = self._next_refresh_ns()
+        for lease in self.by_group.values():
+            if not lease.expired_ns:
+                change_ns = min(change_ns, lease.until_ns if _is_extended_by_pings(lease.spec) else 0)
+        return change_ns
+
+    def _next_refresh_ns(self) -> int:
+        """Return when the addresses of a non-exclusive group must next be refreshed, or NEVER."""
+        times = [lease.refreshed_ns for lease in self._list_removable()]
+        return min(times) + address_refresh_ns(self._timing) if times else NEVER
+
+    def _list_removable(self) -> list[Lease]:
+        return [lease for lease in self.by_group.values() if lease.spec.removable and not lease.expired_ns]
 
     def _renew_gates(self, now_ns: int) -> list[PulseEffect]:
         """Return the effect that extends, in the kernel, each lease that has grown by half a heartbeat interval.
@@ -283,7 +290,7 @@ class LeaseTable:
         Smaller extensions would only waste CPU time.
         """
         min_extension_ns = self._timing.keepalive_ns // 2
-        due = (
+        due = [
             LeaseRenewal(
                 lease.spec.group,
                 lease.until_ns,
@@ -294,14 +301,14 @@ class LeaseTable:
             and not lease.expired_ns
             and now_ns <= lease.until_ns
             and lease.until_ns - lease.gate_until_ns >= min_extension_ns
-        )
-        return [RenewLeases(renewals)] if not self.guard_error and (renewals := tuple(due)) else []
+        ]
+        return [RenewLeases(tuple(due))] if due and not self.guard_error else []
 
     def _refresh_addresses(self, now_ns: int) -> list[PulseEffect]:
         """Refresh the addresses of all non-exclusive groups together, as soon as one is due."""
-        non_exclusive = [lease for lease in self.by_group.values() if lease.spec.removable and not lease.expired_ns]
-        if all(now_ns - lease.refreshed_ns < address_refresh_ns(self._timing) for lease in non_exclusive):
+        if now_ns < self._next_refresh_ns():
             return []
+        non_exclusive = self._list_removable()
         for lease in non_exclusive:
             lease.refreshed_ns = now_ns
         return [RefreshAddresses(tuple(lease.spec.group for lease in non_exclusive))]
@@ -321,10 +328,13 @@ class LeaseTable:
 
     def on_renewal_results(self, now_ns: int, results: RenewalResults) -> list[PulseEffect]:
         """Apply the result of each `LeaseRenewal`."""
-        self._unchanged_until_ns = 0
         expired: list[Lease] = []
         guard_missing = False
         for renewal, result in results.items():
+            # After a success, the gate has caught up with its lease, so another pass with the same evidence would find
+            # nothing to do. Any other result must be retried at the next wake-up, with or without new evidence.
+            if result is not RenewalResult.DONE:
+                self._unchanged_until_ns = 0
             lease = self.by_group.get(renewal.group)
             if lease is None or lease.expired_ns:
                 continue
@@ -391,12 +401,11 @@ class LeaseTable:
     @property
     def ping_reply_deadline_ns(self) -> int:
         """The earliest end of a lease that a ping reply can extend, or NEVER."""
-        active = (
-            lease
-            for lease in self.by_group.values()
-            if lease.spec.ping_target and not lease.spec.needs_majority and not lease.expired_ns
-        )
-        return min((lease.until_ns for lease in active), default=NEVER)
+        deadline_ns = NEVER
+        for lease in self.by_group.values():
+            if _is_extended_by_pings(lease.spec) and not lease.expired_ns:
+                deadline_ns = min(deadline_ns, lease.until_ns)
+        return deadline_ns
 
     def non_exclusive_groups(self) -> dict[int, str]:
         """Map wire ID to name for the leased groups that are non-exclusive and have addresses."""

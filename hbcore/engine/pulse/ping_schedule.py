@@ -47,4 +47,4 @@ class PingSchedule(Struct):
         ages = {
             name: age_ms(at_ns, now_ns) for name, at_ns in self.last_answered_ns.items() if now_ns - at_ns <= lease_ns
         }
-        return tuple(ages.get(name, AGE_MAX_MS) for name in names)
+        return tuple([ages.get(name, AGE_MAX_MS) for name in names])

@@ -120,7 +120,7 @@ class SteadyStateFilter:
         if self.announced is None:
             self.deadline_ns = 0
             return NEVER
-        oldest_heard_ns = min(peers[node].last_heard_ns for node in {node for node, _ in self.announced.links})
+        oldest_heard_ns = min([peers[node].last_heard_ns for node, _ in self.announced.links])
         ping_deadlines = [self._ping_overdue_ns(pings.last_answered_ns.get(ping, 0)) for ping in self.announced.pings]
         self.deadline_ns = min([oldest_heard_ns + 3 * self._keepalive_ns // 2, *ping_deadlines])
         return self.deadline_ns

@@ -118,6 +118,21 @@ def test_gate_is_renewed_once_the_lease_has_grown_by_half_a_keepalive() -> None:
     assert renew(leases, START + 60 * MS, START + 50 * MS) == [LeaseRenewal("web", START + 350 * MS, False)]
 
 
+@pytest.mark.parametrize(
+    ("result", "is_repeated"),
+    [(RenewalResult.DONE, False), (RenewalResult.FAILED, True), (RenewalResult.GUARD_MISSING, True)],
+)
+def test_only_an_unsuccessful_renewal_is_repeated_without_new_evidence(
+    result: RenewalResult, is_repeated: bool
+) -> None:
+    leases = lease_table()
+    renewal = LeaseRenewal("web", START + 300 * MS, True)
+    assert renew(leases, START + MS, START) == [renewal]
+    leases.on_renewal_results(START + MS, {renewal: result})
+    assert renew(leases, START + 2 * MS, START) == ([renewal] if is_repeated else [])
+    assert RemoveAddresses(("web",)) in renew(leases, START + 300 * MS + 1, START)
+
+
 def test_setting_the_same_lease_again_does_not_extend_it() -> None:
     leases = lease_table(replace(WEB, gated=False))
     for at in (0, 100, 200):
