@@ -28,6 +28,7 @@ from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore, read_file_signature
+from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import (
     SyncAction,
@@ -179,7 +180,7 @@ class ConfigFollower:
             self._report_failures()
             delays_s = (attempt.due_s - time.monotonic() for attempt in self._attempts.values())
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(min([POLL_INTERVAL_S, *delays_s])):
+                async with asyncio.timeout(min([seconds_until_tick(POLL_INTERVAL_S), *delays_s])):
                     await self._wakeup.wait()
 
     async def _poll_store(self) -> None:

@@ -214,6 +214,7 @@ class VersionStore:
     def __init__(self, config_dir: Path) -> None:
         self.config_dir = config_dir
         self._versions_dir = config_dir / VERSIONS_DIR
+        self._watched_paths = [config_dir / name for name in (VERSIONS_DIR, "ha.cf", *SHARED_FILES)]
 
     def read_files(self) -> dict[str, bytes | None]:
         """Return the contents of the configuration files by name, with None for a missing file.
@@ -250,7 +251,7 @@ class VersionStore:
 
     def read_signature(self) -> list[object]:
         """Return a value that changes when a version is committed or ha.cf or a shared file is edited."""
-        return [read_file_signature(self.config_dir / name) for name in (VERSIONS_DIR, "ha.cf", *SHARED_FILES)]
+        return [read_file_signature(path) for path in self._watched_paths]
 
     def read_version(self, number: int) -> StoredVersion | None:
         """Return a stored version, or None if it is missing or unreadable."""
