@@ -120,26 +120,26 @@ class LinkSet:
         """
         datagrams = self._udp.drain(limit)
         frames = self._serial.drain(limit)
-        udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
+        received = []
         rejected = self._rejected_count + self._udp.stray_count
-        rejected += sum(isinstance(message, RejectReason) for _, message in udp_messages)
         self._rejected_count = 0
-        if self._flood_detector.update(self._clock.now_ns(), rejected):
-            self._udp.set_flood_filter(self._flood_detector.allowlist)
-        for datagram, message in udp_messages:
+        for datagram in datagrams:
+            message = decode_datagram(datagram.data, keys, self._cluster, self._node_count)
             if isinstance(message, RejectReason):
+                rejected += 1
                 self._record_rejection(
                     datagram, _get_reject_code(datagram.data, message, self._cluster), key_id=datagram.data[5:6]
                 )
-        serial_messages = [(d, serial_payload.decode(d.data, keys, self._cluster, self._node_count)) for d in frames]
-        for frame, message in serial_messages:
+            received.append(ReceivedMessage(datagram.link, datagram.at_ns, message, datagram.source, datagram.port))
+        if self._flood_detector.update(self._clock.now_ns(), rejected):
+            self._udp.set_flood_filter(self._flood_detector.allowlist)
+        for frame in frames:
+            message = serial_payload.decode(frame.data, keys, self._cluster, self._node_count)
             if isinstance(message, RejectReason):
                 key_id = bytes([frame.data[0] & 15]) if frame.data else b""
                 self._record_rejection(frame, _SERIAL_REJECT_CODES.get(message, "link-serial-noise"), key_id=key_id)
-        return [
-            ReceivedMessage(d.link, d.at_ns, message, d.source, d.port)
-            for d, message in (*udp_messages, *serial_messages)
-        ]
+            received.append(ReceivedMessage(frame.link, frame.at_ns, message, frame.source, frame.port))
+        return received
 
     def record_verdict(self, received: ReceivedMessage, *, accepted: bool) -> None:
         """Record whether the caller accepted a heartbeat.

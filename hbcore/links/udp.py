@@ -389,9 +389,11 @@ class _UdpSocket:
     def _send_to(self, sock: socket.socket, data: bytes, target: str, port: int) -> None:
         destination = self._family.to_sockaddr(target, port, self._ifindex)
         if source := self._sources.get(target):
-            with contextlib.suppress(OSError):  # the host may have lost that address since it was selected
+            try:
                 sock.sendmsg([data], [build_source_option(source)], 0, destination)
                 return
+            except OSError:  # the host may have lost that address since it was selected
+                pass
         sock.sendto(data, destination)
 
     def read(self, limit: int, clock: LinkClock, datagrams: list[Datagram]) -> int:
@@ -436,7 +438,7 @@ class _UdpSocket:
         if metadata.destination != metadata.local:  # not unicast
             is_broadcast = self._broadcast_ip and metadata.destination == self._family.pack_address(self._broadcast_ip)
             return self._broadcast_link if is_broadcast else None
-        if not self._by_source:
-            return None
+        if source in self._by_source:
+            return self._by_source[source]
         remote_links = (name for name in self._by_source.values() if not self._stats[name].is_local)
-        return self._by_source.get(source) or next(remote_links, next(iter(self._by_source.values())))
+        return next(remote_links, next(iter(self._by_source.values()), None))

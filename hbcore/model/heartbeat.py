@@ -321,7 +321,10 @@ class HeartbeatHeader(Struct, frozen=True):
                 if index < 0
                 else decode_echo(*PACKED_ECHO.unpack_from(self.packed_echoes, index * PACKED_ECHO.size))
             )
-        return next((echo for echo in self.echoes if echo.node == node), None)
+        for echo in self.echoes:
+            if echo.node == node:
+                return echo
+        return None
 
 
 def decode_echo(node: int, nonce: int, seq: int, age_ms: float) -> Echo:

@@ -68,7 +68,10 @@ class Keyring(Struct, frozen=True):
     keys: tuple[AuthKey, ...]
 
     def find(self, key_id: int) -> AuthKey | None:
-        return next((key for key in self.keys if key.id == key_id), None)
+        for key in self.keys:
+            if key.id == key_id:
+                return key
+        return None
 
     @property
     def signing_key(self) -> AuthKey:

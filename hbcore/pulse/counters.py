@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections import Counter
 
 from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.ipc import protocol
+from hbcore.links.codec.envelope import RejectReason
 from hbcore.links.link_set import LinkSet
 from hbcore.model.config import SECOND
 
@@ -19,11 +21,11 @@ class PulseCounters:
     """Datagram counts and heartbeat source addresses since pulse started."""
 
     def __init__(self, deadtime_ns: int) -> None:
-        self._by_class: Counter[str] = Counter()
+        self._by_class: Counter[HeartbeatClass | RejectReason] = Counter()
         self._duplicate_expiry_ns = max(DUPLICATE_EXPIRY_NS, deadtime_ns)
         self._sources: dict[str, dict[str, str]] = {}  # by node and link
 
-    def increment(self, kind: str) -> None:
+    def increment(self, kind: HeartbeatClass | RejectReason) -> None:
         self._by_class[kind] += 1
 
     def record_source(self, node: str, link: str, source: str) -> None:
@@ -42,7 +44,7 @@ class PulseCounters:
         )
         peer_duplicate_macs = self._recent_macs(max(peer.last_duplicate for peer in core.peers.values()), now_ns)
         return protocol.LinkStatistics(
-            dict(self._by_class),
+            {kind.value: count for kind, count in self._by_class.items()},
             link_errors,
             own_links,
             realtime_error,

@@ -473,15 +473,15 @@ class PulseLoop:
                 message = received.message
                 if isinstance(message, RejectReason):
                     self._coalesce_ns = REJECT_COALESCE_NS
-                    self._counters.increment(message.value)
+                    self._counters.increment(message)
                     if message.is_unreadable and (forward := self._core.receive_unreadable(received.at_ns)):
                         self._forward(forward)
                     continue
                 if isinstance(message, FlowPage):
-                    self._counters.increment(self._flow_relay.receive_page(message, self._daemon.pipe).value)
+                    self._counters.increment(self._flow_relay.receive_page(message, self._daemon.pipe))
                     continue
                 kind, forward = self._core.receive_heartbeat(received.link, received.at_ns, message)
-                self._counters.increment(kind.value)
+                self._counters.increment(kind)
                 if forward is not None:
                     self._forward(forward)
                 # In the steady state, heartbeats from several peers can be read in one batch.

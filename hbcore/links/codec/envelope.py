@@ -64,8 +64,10 @@ def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
     that does not fit even on its own is sent without its reason.
     """
     limit = _choose_size_limit(heartbeat, key)
-    payload = next(p for p in udp_payload.encode_candidates(heartbeat) if compute_datagram_size(p, key) <= limit)
-    return sign_payload(payload, heartbeat.header.cluster, key, VERSION)
+    for payload in udp_payload.encode_candidates(heartbeat):
+        if compute_datagram_size(payload, key) <= limit:
+            return sign_payload(payload, heartbeat.header.cluster, key, VERSION)
+    raise AssertionError("a heartbeat without overrides always fits")
 
 
 def _choose_size_limit(heartbeat: Heartbeat, key: AuthKey) -> int:

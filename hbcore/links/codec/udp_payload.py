@@ -14,6 +14,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import starmap
 from typing import Annotated
 
 import msgspec
@@ -110,7 +111,8 @@ def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
         yield _pack(
             _HeartbeatPayload(
                 header.node,
-                *header.incarnation_key[:2],
+                header.incarnation,
+                header.generation,
                 header.seq,
                 header.nonce,
                 header.max_version,
@@ -133,9 +135,10 @@ def decode(payload: bytes, cluster: bytes) -> Heartbeat:
     if max(wire.echoes[_AGE_OFFSET :: PACKED_ECHO.size], default=0) >= _INVALID_AGE_BYTE:
         raise ValueError
     packed_echoes = wire.echoes if len(wire.echoes) > _MAX_EAGER_ECHOES * PACKED_ECHO.size else b""
-    echoes = () if packed_echoes else tuple(decode_echo(*values) for values in PACKED_ECHO.iter_unpack(wire.echoes))
-    if not all(echo.nonce for echo in echoes):
-        raise ValueError
+    echoes = () if packed_echoes else tuple(starmap(decode_echo, PACKED_ECHO.iter_unpack(wire.echoes)))
+    for echo in echoes:
+        if not echo.nonce:
+            raise ValueError
     report = _decode_report(wire.report)
     if len(wire.ping_ages_ms) != 2 * len(report.groups):
         raise ValueError
