@@ -179,6 +179,8 @@ class ConfigFollower:
             await self._take_due_step()
             self._report_failures()
             delays_s = (attempt.due_s - time.monotonic() for attempt in self._attempts.values())
+            # The tick shares a wakeup with the other periodic work. It is at most an interval away, so an edit is
+            # noticed as soon as with a timer of its own.
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min([seconds_until_tick(POLL_INTERVAL_S), *delays_s])):
                     await self._wakeup.wait()

@@ -454,6 +454,9 @@ class PulseCore:
         The node that owns no group follows; if both or neither do, the one with the higher index follows. The follower
         wakes up only once to receive and send. The owner gets an echo right after each heartbeat, so its lease survives
         two consecutive losses.
+
+        The owner thus wakes up twice per interval. It cannot leave the echo unread until its next heartbeat: the gate
+        would be renewed an interval later, and so outlast a stall by that much less.
         """
         if len(self.peers) != 1 or self.handover.is_rate_raised(self._last_sent_ns):
             return False
