@@ -84,7 +84,8 @@ def test_replacement_daemon_that_is_starved_of_cpu_keeps_the_groups(c: Cluster) 
     with assert_no_split_brain(c):
         killed = c.kill("node1", "daemon")["at"]
         (new,) = until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon], interval=0.005)
-        until(lambda: "_asyncio" in Path(f"/proc/{new}/maps").read_text(), interval=0.001)  # the imports have begun
+        # It takes this name once it has imported asyncio, and before it imports the rest.
+        until(lambda: Path(f"/proc/{new}/comm").read_text() == "hbcored-daemon\n", interval=0.001)
         while time.monotonic() < killed + 8:  # longer than pulse's liveness timeout for the daemon
             c.kill("node1", "daemon", "STOP")
             time.sleep(1)
