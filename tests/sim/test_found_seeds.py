@@ -41,6 +41,7 @@ SEEDS = {
     "the second version of a move awaits a hot restart": ("edits", 1752421),
     "the standby restarts while the owner sends only ARP": ("lasting", 2362207),
     "the shutdown of the owner goes unheard": ("lasting", 2362214),
+    "a deaf owner's heartbeats are lost just before it is fenced": ("lasting", 2362324),
 }
 
 

@@ -23,6 +23,10 @@ if TYPE_CHECKING:
 PROBE_DELAY_NS = SECOND  # a node that is about to fence has probed its peer within this time
 
 
+def _is_heard(machine: SimMachine) -> bool:
+    return is_responsive(machine) and machine.world.network.has_heartbeat_path(machine.index, machine.peers[0].index)
+
+
 def _answers(machine: SimMachine) -> bool:
     """True if the machine belongs to a pair that trusts ARP replies, and answers its peer's probes."""
     if machine.config.uses_majority or len(machine.peers) != 1 or not machine.peer.config.trusts_arp:
@@ -43,6 +47,7 @@ class FenceChecker:
         self._causes: dict[tuple[SimMachine, str], FenceCause] = {}  # of the latest attempt, by fencer and target
         self._has_manual_fence = False
         self._answering_since_ns: dict[SimMachine, int] = {}  # by node of a pair, while its peer's probes reach it
+        self._heard_ns: dict[SimMachine, int] = {}  # by node, when its heartbeats could last reach the first peer
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         self._has_manual_fence |= command.device
@@ -70,6 +75,7 @@ class FenceChecker:
         """Note which hosts answer, and end the race of nodes that hear each other again."""
         nodes, now_ns = self._history.nodes, self._history.world.now
         self._answering_since_ns = {one: self._answering_since_ns.get(one, now_ns) for one in filter(_answers, nodes)}
+        self._heard_ns |= dict.fromkeys(filter(_is_heard, nodes), now_ns)
         for fencer in list(self._turns_ns):
             peer = fencer.peers[0]
             if peer in nodes[fencer].audible_since_ns and fencer in nodes[peer].audible_since_ns:
@@ -130,7 +136,8 @@ class FenceChecker:
         if not _answers(target) or world.now - self._answering_since_ns.get(target, world.now) < PROBE_DELAY_NS:
             return False
         has_lost_ping_node = world.network.has_ping_node and world.now - record.ping_gap_ns < PROBE_DELAY_NS
-        is_heard = is_responsive(target) and world.network.has_heartbeat_path(target.index, target.peer.index)
+        # The fencer acts on the last report, and cannot notice at once that no further one arrives.
+        is_heard = _is_heard(target) or world.now - self._heard_ns.get(target, 0) < PROBE_DELAY_NS
         return not record.failed_stop_ns and not (is_heard and has_lost_ping_node)
 
     def find_objection(self, fencer: SimMachine, node: str) -> str:
