@@ -233,6 +233,10 @@ class PeerView(Struct):
                 self.fence_attempt.retry_ns, self.fence_attempt.error = 0, ""
         self.heard_ns = max(self.heard_ns, event.at_ns)
         is_first = self.last_header is None
+        has_new_pulse = self.last_header is not None and header.incarnation_key != self.last_header.incarnation_key
+        if has_new_pulse:  # a node that has just crashed is not stable, even if it missed no heartbeat
+            for history in self.group_histories.values():
+                history.eligible_since_ns = 0
         self.last_header = header
         # A heartbeat that was queued during a local stall does not cancel the extension for that stall.
         if event.at_ns >= self.stall_end_ns:
@@ -244,7 +248,7 @@ class PeerView(Struct):
                 self.two_way_since_ns = event.at_ns
             self.two_way_ns = max(self.two_way_ns, event.at_ns)
         self.report_as_of_ns = max(self.report_as_of_ns, event.echo_sent_ns)
-        if restarted or is_first or event.heartbeat.report != self.report:
+        if restarted or is_first or has_new_pulse or event.heartbeat.report != self.report:
             self.change_count += 1
             self._store_report(event.heartbeat.report)
         self.left = self.report.mode is NodeMode.BYE
