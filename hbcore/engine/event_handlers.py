@@ -329,15 +329,15 @@ def is_relevant(state: EngineState, event: AddressObserved) -> bool:
     return any(
         group.phase is GroupPhase.CLAIMING
         or (group.holds_lease and event.kind == "announce")
-        or ((group.holds_lease or group.is_owner) and _is_probe_by_lost_peer(state, event))
+        or ((group.holds_lease or group.is_owner) and _is_probe_by_unheard_peer(state, event))
         for group in groups
     )
 
 
-def _is_probe_by_lost_peer(state: EngineState, event: AddressObserved) -> bool:
+def _is_probe_by_unheard_peer(state: EngineState, event: AddressObserved) -> bool:
     if state.uses_majority or event.kind != "probe":
         return False
-    return event.mac in state.peer_macs and state.peer.state(event.at_ns) is PeerState.LOST
+    return event.mac in state.peer_macs and state.peer.state(event.at_ns) in (PeerState.LOST, PeerState.LEFT)
 
 
 def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int) -> None:
@@ -352,7 +352,7 @@ def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int
         if event.kind == "announce" and group.holds_lease:
             if state.config.trusts_arp and event.mac not in state.peer_macs:
                 group.record_conflict(now_ns, event.mac)
-        elif (group.is_owner or group.phase is GroupPhase.FOUND) and _is_probe_by_lost_peer(state, event):
+        elif (group.is_owner or group.phase is GroupPhase.FOUND) and _is_probe_by_unheard_peer(state, event):
             group.address_probe.record_peer_probe(event.at_ns)
         elif group.phase is not GroupPhase.CLAIMING:
             continue

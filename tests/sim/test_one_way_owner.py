@@ -39,8 +39,11 @@ def test_deaf_owner_releases_a_group_that_its_new_daemon_has_found(nodes: int) -
     assert world.checker.violations == []
 
 
+@pytest.mark.parametrize("has_crashed", [True, False])
 @pytest.mark.parametrize("is_standby_ready", [True, False])
-def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(is_standby_ready: bool) -> None:
+def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(
+    is_standby_ready: bool, has_crashed: bool
+) -> None:
     world, group = start_cluster(2)
     owner, standby = world.machines
     if not is_standby_ready:
@@ -48,7 +51,12 @@ def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(is_standby
         world.run(1)
 
     world.network.output_dropped.add(owner.index)
-    world.crash(standby, "pulse")
+    if has_crashed:
+        world.crash(standby, "pulse")
+    else:
+        standby.request_shutdown()
+        world.run(2)
+        standby.boot()
     world.run(30)
 
     assert world.active_nodes(group.name) == [standby.index if is_standby_ready else owner.index]

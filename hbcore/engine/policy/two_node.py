@@ -32,7 +32,7 @@ from hbcore.engine.policy.two_node_table import (
     select_row,
 )
 from hbcore.engine.state import EngineState
-from hbcore.model.heartbeat import Connectivity, OwnershipState
+from hbcore.model.heartbeat import Connectivity, NodeMode, OwnershipState
 from hbcore.model.timing import extend_to_deadtime, unfenced_takeover_ns
 
 OWNS_STOPPED_GROUPS = True
@@ -174,13 +174,21 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     at the full rate only while it hears this node, has connectivity and can run the group.
 
     If all output is dropped instead, `_is_mute` applies only until the peer restarts, because its new heartbeats are
-    not trusted. Its slower probes do not show that it can run the group, so its last report must.
+    not trusted. Its slower probes do not show that it can run the group, so its last report must. The report of a peer
+    that was shutting down says nothing about that, so only a standby counts against such a peer.
     """
-    if group.exclusive or inputs.peer is not PeerState.LOST or inputs.connectivity is not Connectivity.FAILED:
+    if group.exclusive or not _is_cut_off(inputs):
         return False
     if group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns):
         return True
-    return inputs.peer_ready and _is_peer_waiting(state, group, now_ns)
+    peer = state.peer
+    has_returned = peer.report.mode in (NodeMode.LEAVING, NodeMode.BYE) and not state.is_standby(peer.name)
+    return (inputs.peer_ready or has_returned) and _is_peer_waiting(state, group, now_ns)
+
+
+def _is_cut_off(inputs: DecisionInputs) -> bool:
+    """True if neither the peer nor the ping target is heard. A peer that has left may have restarted unheard."""
+    return inputs.peer in (PeerState.LOST, PeerState.LEFT) and inputs.connectivity is Connectivity.FAILED
 
 
 def _is_peer_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -311,8 +319,7 @@ def _find_obstruction(state: EngineState, group: Group, inputs: DecisionInputs, 
 
     Otherwise this is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it.
     """
-    is_cut_off = inputs.peer is PeerState.LOST and inputs.connectivity is Connectivity.FAILED
-    if group.phase is not GroupPhase.FOUND or group.exclusive or not is_cut_off:
+    if group.phase is not GroupPhase.FOUND or group.exclusive or not _is_cut_off(inputs):
         return None
     lifecycle = group.lifecycle
     if lifecycle.is_managed and lifecycle.has_lost_addresses and now_ns - lifecycle.since_ns >= state.lease.grace_ns:

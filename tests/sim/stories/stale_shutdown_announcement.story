@@ -29,17 +29,17 @@ ends 70
    22.023  *      node2 stopped serving non-exclusive0
    22.024  node1  hbcored was stopped on node2, so its groups can be taken over
    26.000  *      fault cleared: hbcored on node2 is shut down
+   31.250  node1  non-exclusive0: handed over to node2 (the peer is taking over)
    38.000  node2  node1 has not been seen since startup
    38.545  node2  non-exclusive0: node2 is preparing to take over
    38.745  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    38.748  *      node2 is serving non-exclusive0
    38.769  node2  non-exclusive0 started
    58.000  *      fault cleared: eth0 on node1 cannot send
-   58.100  node2  node1 joined
-   58.100  node2  non-exclusive0: split brain: also running on node1, which must stop it
+   58.000  node2  node1 joined
+   58.095  node1  non-exclusive0: no failover, because node2 still answers for its virtual IP
    58.100  node1  node2 restarted
    58.100  node1  node2 joined
-   58.101  node2  non-exclusive0: now running only on node2, which announces its virtual IPs again
    59.101  node2  non-exclusive0: moving to node1 (failback)
    59.124  node2  non-exclusive0 stopped (failback)
    59.124  *      node2 stopped serving non-exclusive0
