@@ -350,6 +350,15 @@ def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed
     assert sim.owners(DATABASE) == []
 
 
+def test_node_without_a_network_does_not_fence_the_home_for_a_move() -> None:
+    sim = start_on_node2("pair", DATABASE, MANUAL_TAKEOVER)
+    sim.world.network.interface_faults[sim.node(1).index, DEVICE] = "silent"
+    sim.run(8)
+    assert sim.node(1).run_command("group-move", "node1", DATABASE) == "why-ping-target-lost"
+    sim.run(3)
+    assert sim.owners(DATABASE) == ["node2"]
+
+
 @pytest.mark.system
 def test_owner_that_sends_only_arp_gives_way_once_the_takeover_is_approved() -> None:
     sim = MajoritySim(with_takeover_delay(with_fence_devices(with_ping_node(build_cluster(2))), MANUAL_TAKEOVER))

@@ -19,6 +19,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy import delayed_takeover, eligibility, fence_causes, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import Connectivity
 
 # A failover lifts these blockers, or leads to their end.
 FAILOVER_IGNORES = frozenset({Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS})
@@ -102,6 +103,10 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
         return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": node})
     if state.is_witness:
         return Refusal("witness-cannot-fence", {"node": state.node_name})
+    # The home may be serving clients, and the group could not start here. No automatic fence happens then either.
+    if not state.uses_majority and state.group_connectivity(group, now_ns) is Connectivity.FAILED:
+        args = {"node": state.node_name, "ping_target": group.environment.ping_target}
+        return Refusal(f"why-{Obstacle.PING_TARGET_LOST}", args)
     if peer.fence_attempt.started_ns or state.is_being_fenced(node):
         return Refusal("fence-in-progress", {"node": node})
     return None
