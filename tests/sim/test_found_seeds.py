@@ -42,6 +42,11 @@ SEEDS = {
     "the standby restarts while the owner sends only ARP": ("lasting", 2362207),
     "the shutdown of the owner goes unheard": ("lasting", 2362214),
     "a deaf owner's heartbeats are lost just before it is fenced": ("lasting", 2362324),
+    "a node that has just lost its pulse awaits its failback": ("two-node", 228715),
+    "a chain fails to stop on two of three servers": ("lasting", 2364905),
+    "a node without a notifier's agent takes over": ("edits", 1752997),
+    "a primary's status hangs beyond the repair of its agent": ("edits", 1753380),
+    "a stray copy returns before its status has ever said that it is stopped": ("lifecycle", 609813),
 }
 
 

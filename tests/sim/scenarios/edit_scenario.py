@@ -486,6 +486,7 @@ class EditScenario:
             if node.machine is not victim
         ):
             return
+        self._clean_up_blocked_groups()  # likewise
         victim.can_boot = False
         world.crash(victim, "power")
         groups = newest.config.groups
@@ -570,7 +571,9 @@ class EditScenario:
             kernel = node.machine.kernel
             present = {name for _, name in kernel.services} | {self.world.group_of[ip] for ip in kernel.addresses}
             groups = [group for group in config.groups if group.name in present]
-            if present != {resource.name for group in groups for resource in group.resources}:
+            resources = [resource for group in groups for resource in group.resources]
+            present |= {resource.name for resource in resources if resource.is_notifier}  # its start may fail
+            if present != {resource.name for resource in resources}:
                 return False
             if any(group.is_reconciling for group in engine.state.groups.values()):
                 return False

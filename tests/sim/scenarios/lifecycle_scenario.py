@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
+from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS, MonitorFinding
 from hbcore.engine.policy import eligibility, moves
 from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
@@ -293,6 +293,17 @@ class LifecycleScenario:
             for server in self.servers:
                 if server.name in self.checker.unseen_proxies:
                     server.kernel.services.discard(PROXY)
+
+    def stop_unconfirmed_proxies(self) -> None:
+        """Stop a proxy that was started again just after its stop, as the warning advises.
+
+        If its status has never said "stopped", the node cannot tell it from a script that always says "running".
+        """
+        for server in self.servers:
+            groups = server.engine.state.groups.values() if server.engine else ()
+            proxies = (one for group in groups for one in group.lifecycle.resources if one.resource.name == PROXY[1])
+            if any(one.finding is MonitorFinding.NOT_STOPPED and not one.has_said_stopped for one in proxies):
+                server.kernel.services.discard(PROXY)
 
     def run_group_command(self, machine: SimMachine, verb: str, node: str = "") -> None:
         for group in machine.config.groups:
@@ -697,6 +708,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
         waited_s += not is_fencing and world.now >= scenario.stray_copy_due_ns
         repair_all(world)
         scenario.stop_unmanaged_proxies()
+        scenario.stop_unconfirmed_proxies()
         world.run(1)
         if _end_maintenance(scenario):
             continue

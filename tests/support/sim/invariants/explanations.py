@@ -19,6 +19,7 @@ from hbcore.engine.policy import admission, maintenance
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, GroupDef
 from hbcore.model.effects import RecordStage
+from hbcore.model.override import MaintenanceOverride
 from tests.support.daemon.advice import Advice, is_unexplained, iter_advice
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -169,6 +170,8 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
         case Obstacle.TOO_FEW_VOTES | Obstacle.ABSTAINING:  # a node that has started does not vote for a deadtime
             started_ns = max(node.started_ns for node in records)
             return is_disturbed or world.now - started_ns <= machine.config.timing.deadtime_ns
+        case Blocker.UNPROBED if any(_is_removed_group_frozen(one) for one in members):
+            return True  # it keeps its resources from being probed for the new group
         case Obstacle.LEFT_TO_PEER | Blocker.WITNESS | Blocker.EXCLUDED | Blocker.UNPROBED:
             return is_disturbed
         case "owner-silent" | "owner-waits":
@@ -186,7 +189,8 @@ def _has_started(machine: SimMachine, group: GroupDef) -> bool:
         one.stage is RecordStage.STARTING or (one.name in checked and one.long_start_since_ns)
         for one in record.resources
     )
-    return is_known_to_serve(machine, group) and not is_unfinished
+    is_hanging = machine.world.checker.history.nodes[machine].is_hanging(group.name)  # even after a repair
+    return is_known_to_serve(machine, group) and not is_unfinished and not is_hanging
 
 
 def _is_removed_group_stopping(machine: SimMachine) -> bool:
@@ -194,6 +198,12 @@ def _is_removed_group_stopping(machine: SimMachine) -> bool:
     configured = {group.name for group in machine.config.groups}
     runs = (run for node in machine.world.checker.history.nodes.values() for run in node.operations.values())
     return any(run.operation == "stop" and run.group not in configured for run in runs)
+
+
+def _is_removed_group_frozen(machine: SimMachine) -> bool:
+    """True if the machine has stored a maintenance for a group that its configuration no longer has."""
+    frozen = {one.subject for one in machine.kernel.stored.overrides if isinstance(one, MaintenanceOverride)}
+    return bool(frozen - {group.name for group in machine.config.groups} - set(machine.config.nodes))
 
 
 def _has_any_resource(machine: SimMachine, group: GroupDef) -> bool:
