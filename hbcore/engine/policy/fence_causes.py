@@ -148,7 +148,7 @@ def list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, no
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
         return {Blocker.TOGETHER}
     is_held_up = bool(group.primaries) and peer.name in state.reports.blocked_nodes(primary)
-    # If the primary is blocked on further nodes that cannot be spared, this one would be fenced in vain after each boot.
+    # If the primary also waits for a node that cannot be spared, the peer would be fenced in vain after each boot.
     is_held_up = is_held_up and _is_start_waiting(state, primary, now_ns)
     if is_held_up and not _find_takeover_blocker(state, peer, primary, now_ns):
         return {Blocker.TOGETHER, Blocker.AFTER}
