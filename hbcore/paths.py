@@ -1,4 +1,4 @@
-"""The default directories of hbcored, which environment variables can override, and the names of files in them."""
+"""The node name and the directories of hbcored, which environment variables can override, and its file names."""
 
 from __future__ import annotations
 
@@ -31,6 +31,11 @@ def is_present(path: Path) -> bool:
 def is_in_image() -> bool:
     """True in hbtui's container image. Any other container may be a whole system, with its own systemd and disks."""
     return os.path.exists(IMAGE_MARKER)
+
+
+def get_local_node_name() -> str:
+    """Return this node's name as hbcored determines it: HBCORE_NODE or the host name, in lowercase."""
+    return (os.environ.get("HBCORE_NODE") or os.uname().nodename).lower()
 
 
 def get_config_dir() -> Path:

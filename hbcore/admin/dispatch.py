@@ -42,7 +42,6 @@ _REPLICATED = (
     "alert", "config", "config_files", "constraint", "fence", "group", "health_check", "link", "load_balancer", "nodes",
     "resource", "risk",
 )  # fmt: skip
-START_HELPERS_TIMEOUT_S = 0.25  # waiting longer would cost more than it saves
 
 
 class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -188,13 +187,12 @@ def preview_with_plan(request: ChangeRequest, context: AdminContext) -> tuple[Dr
         return DraftResult(command=request.format_command(), refusal=error.message), None
 
 
-def _start_helpers(request: ChangeRequest, context: AdminContext) -> None:
+def _start_helpers(request: ChangeRequest, context: AdminContext) -> contextlib.AbstractContextManager[None]:
     """Have all nodes load the code that validates a change, while this process loads the code that plans it."""
-    if context.is_pacemaker or context.local_only or _get_topic(request) not in _REPLICATED:
-        return
-    with contextlib.suppress(ControlError, OSError):  # a node otherwise starts its helper at the first call
-        if context.config_dir.resolve() == get_config_dir().resolve():
-            local_daemon.call(lambda client: client.expect_change(on_peers=True), timeout_s=START_HELPERS_TIMEOUT_S)
+    is_replicated = not context.is_pacemaker and not context.local_only and _get_topic(request) in _REPLICATED
+    if is_replicated and context.config_dir.resolve() == get_config_dir().resolve():
+        return local_daemon.announce_change()
+    return contextlib.nullcontext()
 
 
 def apply_change(
@@ -232,10 +230,10 @@ def apply_change(
 
 
 def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
-    _start_helpers(request, context)
-    request = _load_handler(request)
-    context = msgspec.structs.replace(context, command=request.format_command(), reason=sanitize_reason(context.reason))
-    with _convert_os_errors():
+    with _convert_os_errors(), _start_helpers(request, context):
+        request = _load_handler(request)
+        reason = context.reason and sanitize_reason(context.reason)  # which is slow to load
+        context = msgspec.structs.replace(context, command=request.format_command(), reason=reason)
         _check_no_migration(request, context)
         _require_support(request, context)
         return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)

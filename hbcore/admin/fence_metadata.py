@@ -14,7 +14,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.name_matching import suggest_name
 from hbcore.agents import metadata
 from hbcore.api.errors import ControlError
@@ -28,6 +27,7 @@ from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice, Severity
+from hbcore.paths import get_local_node_name
 from hbcore.redact import MASK
 from hbcore.service_profiles import STORAGE_FENCE_AGENTS
 from hbcore.suggestions import find_closest

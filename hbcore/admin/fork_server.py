@@ -1,7 +1,7 @@
 """Import the configuration code once, and fork a helper for each of the daemon's calls.
 
 Starting an interpreter costs several times as much as validating a configuration. Each call still has its own process,
-so it can be killed, and leaves no state behind. `hbcore.host.process.fork_client` describes the protocol.
+so it can be killed, and leaves no state behind. `hbcore.host.process.fork_protocol` describes the protocol.
 """
 
 from __future__ import annotations
@@ -20,12 +20,32 @@ from typing import NoReturn
 import msgspec
 
 from hbcore import python_argv, set_process_name
-from hbcore.host.process.fork_client import MAX_CALL_BYTES, HelperCall
+from hbcore.host.process.fork_protocol import MAX_CALL_BYTES, HelperCall
+from hbcore.lazy_imports import defer_imports
 
-# By helper, the modules that most of its calls would import later.
-PRELOADED = {
-    "hbcore.admin.worker": ("hbcore.admin.check.commands",),
-    "hbcore.admin.serve": (
+# Each method needs only a part of what these modules import, so their imports are deferred. An upgrade cannot
+# intervene for long, because the server checks its sources before each call.
+DISPATCHERS = ("hbcore.admin.worker", "hbcore.admin.change.version_sync", "hbcore.daemon.api.config_worker")
+# Slow modules that few calls of the worker use.
+RARELY_USED = (
+    "asyncio", "concurrent.futures", "subprocess", "xml.etree",
+    "hbcore.admin.install.components", "hbcore.drbd.config", "hbcore.drbd.tools", "hbcore.host.process.run",
+)  # fmt: skip
+# By the beginning of a call's arguments, the modules that most such calls would import later.
+PRELOADED: Mapping[tuple[str, ...], tuple[str, ...]] = {
+    ("hbcore.admin.worker",): (
+        "hbcore.admin.change.version_sync",
+        "hbcore.admin.check.members",
+        "hbcore.config.load",
+        "hbcore.daemon.api.config_worker",
+    ),
+    ("hbcore.admin.worker", "validate-config"): (
+        "hbcore.admin.change.commit_checks",
+        "hbcore.admin.check.commands",
+        "hbcore.api.methods",
+    ),
+    ("hbcore.admin.serve",): (
+        *RARELY_USED,
         "hbcore.admin.check.addresses",
         "hbcore.admin.check.commands",
         "hbcore.admin.handlers.group",
@@ -38,6 +58,7 @@ def main() -> NoReturn:
     """Serve calls until the daemon closes the socket on standard input."""
     set_process_name("hbcore-helper")
     gc.disable()  # imports create little garbage
+    defer_imports(lambda importer, name: importer in DISPATCHERS or name in RARELY_USED)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the helpers
     control = socket.socket(fileno=0)
     sources: dict[str, int] = {}
@@ -47,14 +68,16 @@ def main() -> NoReturn:
             os.execv(sys.executable, python_argv("hbcore.admin.fork_server"))
         message, (fd,), _, _ = socket.recv_fds(control, MAX_CALL_BYTES, 1)
         call = msgspec.msgpack.decode(message, type=HelperCall)
+        module_count = len(sys.modules)
         module = importlib.import_module(call.argv[0])
-        for name in PRELOADED.get(call.argv[0], ()):
+        for name in (*PRELOADED.get(tuple(call.argv[:1]), ()), *PRELOADED.get(tuple(call.argv[:2]), ())):
             importlib.import_module(name)
         with contextlib.suppress(OSError):  # no process can be created now, so this call fails
             if os.fork() == 0:
                 _run_helper(module.main, call, fd)
         os.close(fd)
-        sources |= _list_new_sources(sources)
+        if len(sys.modules) != module_count:
+            sources |= _list_new_sources(sources)
     os._exit(0)
 
 

@@ -22,7 +22,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from hbcore.admin.check.preflight import format_problems, get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.admin.first_config import parse_option
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
@@ -37,7 +37,7 @@ from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Address, GroupDef, has_errors
 from hbcore.model.timing import PROFILES
-from hbcore.paths import TUNNEL_KEY
+from hbcore.paths import TUNNEL_KEY, get_local_node_name
 from hbcore.redact import mask_secrets
 
 PREFIX = "HB_"

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from typing import TypeVar
 
+import msgspec
+
 from hbcore.api.client.connection import POLL_INTERVAL_S, ApiClient, connect, query_node
 from hbcore.api.errors import ControlError
+from hbcore.api.schema.protocol import RpcRequest
+from hbcore.api.schema.replication import ExpectChangeParams
 from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.server.listener import default_socket_path
 
 T = TypeVar("T")
 TIMEOUT_S = 10.0
@@ -43,6 +49,21 @@ def query(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
     """Return the cluster status from the local daemon. Raises ControlError like `call`."""
     return query(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
+
+
+@contextlib.contextmanager
+def announce_change() -> Iterator[None]:
+    """Send "expect-change" for all nodes, without waiting. A node that misses it starts its helper at the first call.
+
+    This uses no `ApiClient`, so that the nodes can already work while this process loads that. The connection lasts
+    as long as the context, because the daemon cancels the requests of a client that has gone.
+    """
+    params = msgspec.Raw(msgspec.json.encode(ExpectChangeParams(on_peers=True)))
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
+        with contextlib.suppress(OSError):
+            connection.connect(str(default_socket_path()))
+            connection.send(msgspec.json.encode(RpcRequest(method="expect-change", params=params)) + b"\n")
+        yield
 
 
 def watch_changes() -> Iterator[None]:

@@ -40,11 +40,14 @@ from hbcore.api.schema.protocol import (
     RpcResponse,
     ServerHello,
 )
+from hbcore.messages import CATALOG
 from hbcore.paths import get_config_dir, get_runtime_dir
 
 AGENT_TIMEOUT_S = 23.0  # below hbcore.pacemaker.backend.AGENT_TIMEOUT_S
 
-load_request_types()  # once in the fork server, instead of in each helper
+# Once in the fork server, instead of in each helper.
+load_request_types()
+CATALOG.load_all()
 
 
 def handle_request(params: RequestParams, context: AdminContext) -> Any:

@@ -16,7 +16,7 @@ from pathlib import Path
 from hbcore.admin import local_daemon
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import enforce_new_refusals
-from hbcore.admin.check.preflight import format_problems, get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
@@ -27,7 +27,7 @@ from hbcore.host.storage.config_versions import VersionStore, compute_wire_diges
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import has_errors
-from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
+from hbcore.paths import LOCK_FILE, get_config_dir, get_local_node_name, get_runtime_dir
 
 RESTART_TIMEOUT_S = 120.0  # a stop, or a start that cannot be resumed, has to finish first
 SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long

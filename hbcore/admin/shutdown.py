@@ -14,7 +14,6 @@ from pathlib import Path
 import msgspec
 
 from hbcore.admin import local_daemon, service
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.target import ConnectionTarget
@@ -23,7 +22,7 @@ from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
-from hbcore.paths import get_runtime_dir
+from hbcore.paths import get_local_node_name, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
 EXIT_POLL_S = 0.05  # interval of checks for hbcored's exit

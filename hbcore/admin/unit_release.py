@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.agents.lookup import AgentPaths, map_units
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import load_config
 from hbcore.host import unit_gates
 from hbcore.host.services import has_systemd, query_units, reload_systemd
+from hbcore.paths import get_local_node_name
 
 
 def describe_release(config_dir: Path) -> list[Message]:

@@ -9,7 +9,7 @@ imports it on demand from one of these subpackages:
 - `install` sets up a host.
 
 A command builds a request, sends it to the API or to `hbcore.admin`, prints the result and returns the exit code. It
-raises `ControlError` on failure, which `hbctl` turns into a message and an exit code. `command` has the decorators and
+raises `ControlError` on failure, which `run` turns into a message and an exit code. `command` has the decorators and
 shared options, and `changes` previews, confirms and applies a change.
 
 `output` and `render` print and format; `consent`, `prompts` and `passwords` prompt the user. `help_page`, `usage`,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hbcore import __version__
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.command import Invocation, argument, local_command
 from hbcore.cli.help_page import format_page
 from hbcore.cli.output import EXIT_OK, print_json
@@ -14,8 +14,8 @@ from hbcore.cli.output import EXIT_OK, print_json
 def show_help(invocation: Invocation, words: tuple[str, ...]) -> int:
     path, rest = tree.split_command(words)
     if rest and path not in tree.COMMANDS:
-        raise tree.UnknownCommandError(path, rest)
-    page = tree.load_path(path).describe_for(invocation)
+        raise command_group.UnknownCommandError(path, rest)
+    page = command_group.load_path(path).describe_for(invocation)
     if invocation.json:
         print_json(page._asdict())
     else:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from click.shell_completion import CompletionItem, ShellComplete, get_completion_class
 
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_OK, EXIT_USAGE, print_notice
 from hbcore.messages import format_message
@@ -40,7 +40,7 @@ def render_script(shell: str) -> str:
 def _create_completer(shell: str) -> ShellComplete:
     completer_class = get_completion_class(shell)
     assert completer_class is not None, "Click supports all of SHELLS"
-    return completer_class(tree.CommandGroup(), {"obj": Invocation()}, "hbctl", tree.COMPLETE_ENV_VAR)
+    return completer_class(command_group.CommandGroup(), {"obj": Invocation()}, "hbctl", tree.COMPLETE_ENV_VAR)
 
 
 def _complete(shell: str) -> str:

@@ -11,7 +11,7 @@ import argparse
 from collections.abc import Iterable, Iterator
 
 from hbcore import __version__
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.help_page import HelpPage
 from hbcore.config.parsers import ha_cf, ha_cf_directives
 from hbcore.messages import format_message, i18n
@@ -31,8 +31,8 @@ def render_pages(locale: str = "C") -> dict[str, str]:
 
 
 def _render_hbctl() -> Iterator[str]:
-    root = tree.CommandGroup().describe()
-    pages = {path: tree.load_command(path).describe() for path in tree.COMMANDS if path not in tree.HIDDEN}
+    root = command_group.CommandGroup().describe()
+    pages = {path: command_group.load_command(path).describe() for path in tree.COMMANDS if path not in tree.HIDDEN}
     shared = dict(row for page in (root, *pages.values()) for row in page.shared_options)
     yield render_title("hbctl", 8, root.description)
     yield render_section("SYNOPSIS", [f".B {escape_roff(root.usage)}\n"])

@@ -15,6 +15,45 @@ from hbcore.api.sanitize import sanitize_output
 from hbcore.cli import render
 
 EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
+# By error code. Any other error is EXIT_FAILURE.
+EXIT_CODES = {
+    "bad-target": EXIT_USAGE,
+    "bad-time": EXIT_USAGE,
+    "config-dir-not-accepted": EXIT_USAGE,
+    "not-a-config-file": EXIT_USAGE,
+    "only-local": EXIT_USAGE,
+    "service-via-socket": EXIT_USAGE,
+    "usage-lvs-address": EXIT_USAGE,
+    "password-in-arguments": EXIT_USAGE,
+    "import-usage-source": EXIT_USAGE,
+    "import-usage-peer": EXIT_USAGE,
+    "import-usage-duplicate": EXIT_USAGE,
+    "export-address-syntax": EXIT_USAGE,
+    "export-address-mismatch": EXIT_USAGE,
+    "init-no-peer": EXIT_USAGE,
+    "init-peer-self": EXIT_USAGE,
+    "init-option": EXIT_USAGE,
+    "init-no-device": EXIT_USAGE,
+    "init-device": EXIT_USAGE,
+    "init-peer-not-on-subnet": EXIT_USAGE,
+    "init-vip-not-on-subnet": EXIT_USAGE,
+    "setup-too-few": EXIT_USAGE,
+    "setup-no-group": EXIT_USAGE,
+    "no-such-path": EXIT_USAGE,
+    "control-path-long": EXIT_USAGE,
+    "no-daemon": EXIT_NO_DAEMON,
+    "no-remote-daemon": EXIT_NO_DAEMON,
+    "pcmk-stopped": EXIT_NO_DAEMON,
+    "pcmk-not-permitted": EXIT_NOT_PERMITTED,
+    "no-response": EXIT_NO_DAEMON,
+    "not-permitted": EXIT_NOT_PERMITTED,
+    "path-denied": EXIT_NOT_PERMITTED,
+    "remote-not-permitted": EXIT_NOT_PERMITTED,
+    "role-too-low": EXIT_NOT_PERMITTED,
+    "socket-not-permitted": EXIT_NOT_PERMITTED,
+    "ssh-auth": EXIT_NOT_PERMITTED,
+    "sudo-failed": EXIT_NOT_PERMITTED,
+}
 
 
 def print_json(value: Any) -> None:

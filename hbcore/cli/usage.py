@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.command import explain_pasted
 from hbcore.messages import format_message
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
@@ -51,7 +51,7 @@ def explain_error(error: click.UsageError) -> str:
     """Return what is wrong with the command line, in one line."""
     if isinstance(error, click.exceptions.NoArgsIsHelpError):
         return format_message("usage-no-command", command=error.ctx.command_path)
-    if not isinstance(error, tree.UnknownCommandError):
+    if not isinstance(error, command_group.UnknownCommandError):
         message = " ".join(error.format_message().split())
         # Word processors turn the `--` of an option into a dash, which Click reports as an extra argument.
         dash = None if isinstance(error, click.BadParameter) else re.search(r"[\u2010-\u2015\u2212\uff0d]", message)
@@ -67,15 +67,17 @@ def explain_error(error: click.UsageError) -> str:
     if suggestions := suggest_commands(error.parent, error.words)[:MAX_SUGGESTIONS]:
         typed = f"{error.parent} {word}".lstrip()  # the word alone may be the suggestion, as in `node standby`
         return format_message("usage-nearest", value=typed, closest=format_message("usage-or").join(suggestions))
-    return format_message("usage-invalid-choice", value=word, known=", ".join(tree.summarize_children(error.parent)))
+    return format_message(
+        "usage-invalid-choice", value=word, known=", ".join(command_group.summarize_children(error.parent))
+    )
 
 
 def format_advice(error: click.UsageError, path: str) -> list[str]:
     """Return the lines that follow the explanation of an error in the command at `path`."""
-    if isinstance(error, tree.UnknownCommandError):
+    if isinstance(error, command_group.UnknownCommandError):
         return []
     return [
-        format_message("usage-line", usage=tree.load_path(path).describe().usage),
+        format_message("usage-line", usage=command_group.load_path(path).describe().usage),
         format_message("usage-see-help", command=f"hbctl {path}".rstrip()),
     ]
 
@@ -85,7 +87,7 @@ def suggest_commands(parent: str, words: Sequence[str]) -> list[str]:
     word = words[0].lower()
     meanings = (word, *_SYNONYMS.get(word, ()))
     visible = [path for path in tree.COMMANDS if path not in tree.HIDDEN]
-    siblings = {name: f"{parent} {name}".lstrip() for name in tree.summarize_children(parent)}
+    siblings = {name: f"{parent} {name}".lstrip() for name in command_group.summarize_children(parent)}
     noun = parent or "".join(words[1:2]).removesuffix("s")  # the verb may come first, as in `hbctl list groups`
     listing = [] if parent else [f"{word.removesuffix('s')} list"]
 

@@ -11,105 +11,51 @@ names of the distributions' packages.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import importlib
+from collections.abc import Iterator, Mapping
 
-from hbcore.messages.en import (
-    adoption,
-    agents,
-    alerts,
-    api,
-    cli,
-    cli_help,
-    compat,
-    config,
-    config_commands,
-    doctor,
-    drbd,
-    engine,
-    export,
-    fence_commands,
-    groups,
-    image,
-    incidents,
-    init,
-    keepalived,
-    lab,
-    links,
-    logs,
-    lvs,
-    migration,
-    monitoring,
-    operate,
-    pacemaker,
-    pacemaker_edit,
-    patroni,
-    remedies,
-    report,
-    risks,
-    roll,
-    service,
-    setup,
-    split_brain,
-    tui,
-    tui_actions,
-    tui_config,
-    tui_demo,
-    tui_diagnosis,
-    tui_forms,
-    tui_setup,
-    tui_shell,
-    tui_wizard,
-)
+from hbcore.lazy_imports import is_deferring
 from hbcore.messages.i18n import translate_template
 
+# The modules of `en`, first those that the frequent commands use.
 _CATALOG_MODULES = (
-    config,
-    engine,
-    adoption,
-    agents,
-    api,
-    cli,
-    cli_help,
-    groups,
-    operate,
-    config_commands,
-    init,
-    keepalived,
-    export,
-    migration,
-    doctor,
-    drbd,
-    lab,
-    links,
-    logs,
-    lvs,
-    compat,
-    pacemaker,
-    pacemaker_edit,
-    patroni,
-    service,
-    setup,
-    tui,
-    tui_actions,
-    tui_config,
-    tui_demo,
-    tui_diagnosis,
-    tui_forms,
-    tui_setup,
-    tui_shell,
-    tui_wizard,
-    alerts,
-    image,
-    incidents,
-    fence_commands,
-    monitoring,
-    remedies,
-    report,
-    risks,
-    roll,
-    split_brain,
-)
-CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.MESSAGES.items()}
+    "cli", "operate", "api", "engine", "incidents", "risks", "remedies", "config", "config_commands", "groups",
+    "adoption", "agents", "alerts", "cli_help", "compat", "doctor", "drbd", "export", "fence_commands", "image", "init",
+    "keepalived", "lab", "links", "logs", "lvs", "migration", "monitoring", "pacemaker", "pacemaker_edit", "patroni",
+    "report", "roll", "service", "setup", "split_brain", "tui", "tui_actions", "tui_config", "tui_demo",
+    "tui_diagnosis", "tui_forms", "tui_setup", "tui_shell", "tui_wizard",
+)  # fmt: skip
+
+
+class _Catalog(Mapping[str, str]):
+    """The English templates by code. A process that defers imports loads modules only until one has the code."""
+
+    def __init__(self) -> None:
+        self._templates: dict[str, str] = {}
+        self._loaded_modules = 0
+        if not is_deferring():
+            self.load_all()
+
+    def load_all(self) -> None:
+        self._load_until(None)
+
+    def _load_until(self, code: str | None) -> dict[str, str]:
+        while code not in self._templates and (index := self._loaded_modules) < len(_CATALOG_MODULES):
+            self._templates.update(importlib.import_module(f"hbcore.messages.en.{_CATALOG_MODULES[index]}").MESSAGES)
+            self._loaded_modules = index + 1  # not incremented, because another thread may have loaded the same one
+        return self._templates
+
+    def __getitem__(self, code: str) -> str:
+        return (self._templates if code in self._templates else self._load_until(code))[code]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._load_until(None))
+
+    def __len__(self) -> int:
+        return len(self._load_until(None))
+
+
+CATALOG = _Catalog()
 
 
 class _TemplateArgs(dict[str, object]):

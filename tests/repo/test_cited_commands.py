@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from hbcore.api.analysis.alarms import CAUSES
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.messages import CATALOG
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from tests.support.paths import ROOT
@@ -33,7 +33,7 @@ def find_unknown_words(command_line: str) -> list[str]:
     if path not in tree.COMMANDS and rest:
         return [] if PLACEHOLDER.match(rest[0]) else rest[:1]
     known = {"-h", "--help"}
-    for param in tree.load_path(path).params:
+    for param in command_group.load_path(path).params:
         known.update(param.opts, param.secondary_opts)
     options = (word.partition("=")[0] for word in words if re.match(r"--?[a-z]", word))
     return [option for option in options if option not in known]

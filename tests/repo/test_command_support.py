@@ -8,7 +8,7 @@ from hbcore.admin import dispatch
 from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED, PACEMAKER, check_command, list_verbs
 from hbcore.api.requests.host import ReloadDaemon
 from hbcore.api.requests.registry import load_request_types
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.daemon.api.backend import ACKNOWLEDGE
 from hbcore.engine.operator.planner import PLANNERS
 from screens.app import HbApp
@@ -29,7 +29,7 @@ def test_each_alternative_exists_on_the_other_backend() -> None:
         assert bool(support.only) == bool(support.alternative), path
         if support.alternative.startswith("hbctl "):
             alternative, rest = tree.split_command(support.alternative.split()[1:])
-            options = {name for param in tree.load_command(alternative).params for name in param.opts}
+            options = {name for param in command_group.load_command(alternative).params for name in param.opts}
             assert COMMAND_SUPPORT[alternative].only != support.only, path
             assert {word for word in support.alternative.split() if word.startswith("--")} <= options, rest
 

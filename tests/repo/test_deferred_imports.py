@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 
+from hbcore.messages import CATALOG
+
 # Prints the handler of every request, and the schema of every type that the API carries.
 DESCRIBE = """
 import importlib, sys
@@ -41,3 +43,14 @@ def test_requests_have_the_same_handlers_and_types_with_deferred_imports() -> No
     *eager, eager_mode = describe("status", "--watch")
     assert (deferred_mode, eager_mode) == ("all" if sys.version_info >= (3, 15) else "normal", "normal")
     assert deferred == eager
+
+
+def test_deferred_catalog_has_every_message() -> None:
+    code = """
+from hbcore.lazy_imports import defer_imports
+defer_imports()
+from hbcore.messages import CATALOG
+print(CATALOG["tui-demo-tip-network"], "no-such-code" in CATALOG, sorted(CATALOG))
+"""
+    result = subprocess.run([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True, check=True)
+    assert result.stdout == f"{CATALOG['tui-demo-tip-network']} False {sorted(CATALOG)}\n"

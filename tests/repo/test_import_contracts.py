@@ -130,9 +130,10 @@ def test_engine_and_model_import_only_msgspec_and_pure_stdlib_modules(package: s
     )
 
 
-def test_messages_package_imports_only_itself_durations_and_the_stdlib() -> None:
+def test_messages_package_imports_only_itself_two_utilities_and_the_stdlib() -> None:
     trace = probe("hbcore.messages")
-    assert {name for name in trace.loaded if name.startswith("hbcore.")} == {*trace.imported, "hbcore.duration"}
+    utilities = ("hbcore.duration", "hbcore.lazy_imports")
+    assert {name for name in trace.loaded if name.startswith("hbcore.")} == {*trace.imported, *utilities}
     assert third_party_modules(trace) == set()
 
 
@@ -171,6 +172,7 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
         "duration",
         "check_url",
         "group_options",
+        "lazy_imports",
         "paths",
         "redact",
         "service_profiles",

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ast
+import importlib
+import pkgutil
 import re
 import string
 
@@ -10,7 +12,7 @@ from hbcore.engine.engine import PEER_LOG_CODES
 from hbcore.engine.groups import blockers
 from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.engine.operator import planner
-from hbcore.messages import _CATALOG_MODULES, CATALOG, format_message
+from hbcore.messages import _CATALOG_MODULES, CATALOG, en, format_message
 from hbcore.model.commands import PREVIEW_ONLY
 from tests.support.paths import ROOT
 
@@ -70,7 +72,8 @@ def test_every_code_in_the_source_has_a_message() -> None:
 
 def test_each_code_is_defined_in_only_one_catalog_module() -> None:
     seen: dict[str, str] = {}
-    for module in _CATALOG_MODULES:
+    assert sorted(_CATALOG_MODULES) == [module.name for module in pkgutil.iter_modules(en.__path__)]
+    for module in (importlib.import_module(f"{en.__name__}.{name}") for name in _CATALOG_MODULES):
         for code in module.MESSAGES:
             assert code not in seen, f"{code} in {module.__name__} and {seen[code]}"
             seen[code] = module.__name__

@@ -16,7 +16,7 @@ from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.admin.first_config import InitOptions, render_files
 from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.agents import lookup
-from hbcore.cli import tree
+from hbcore.cli import command_group
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.resources import ADDRESS_KEY, DEVICE_KEY, SERVICE_KEY
 from hbtui.wizard.templates import TEMPLATES
@@ -81,7 +81,7 @@ def follow_page(page: str, directory: Path) -> AdminContext:
     )
     options = EMPTY_CLUSTER
     if commands[0][:2] == ["cluster", "setup"]:
-        given = tree.load_path("cluster setup").make_context("setup", commands.pop(0)[2:]).params
+        given = command_group.load_path("cluster setup").make_context("setup", commands.pop(0)[2:]).params
         options = replace(options, address=given["address"], name=given["name"])
     write_config(directory, render_files(options))
     for argv in commands:

@@ -99,7 +99,7 @@ def test_other_locales_and_the_linux_console_select_english(env: dict[str, str])
 
 
 def test_untranslated_message_falls_back_to_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(CATALOG, "mode-online", "{node} was changed since")
+    monkeypatch.setitem(CATALOG._templates, "mode-online", "{node} was changed since")
     assert format_message("mode-online", node="node1") == "node1 was changed since"
     assert format_message("mode-standby", node="node1").startswith("在运行")
     assert i18n._("no word of ours") == "no word of ours"

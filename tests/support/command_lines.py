@@ -9,7 +9,7 @@ from itertools import takewhile
 
 import click
 
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 
 
 def iter_command_lines(text: str) -> Iterator[list[str]]:
@@ -29,7 +29,7 @@ def parse_command_line(argv: Sequence[str]) -> str:
         click.exceptions.Exit: They ask for help or the version, which is printed.
     """
     arguments = list(argv)
-    command: click.Command | None = tree.CommandGroup()
+    command: click.Command | None = command_group.CommandGroup()
     ctx = None
     while isinstance(command, click.Group):
         ctx = command.make_context(command.name, list(arguments), parent=ctx)

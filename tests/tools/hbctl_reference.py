@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.help_page import HelpPage, Row
 from hbcore.group_options import GROUP_OPTIONS
 from hbcore.messages import format_message
@@ -38,8 +38,8 @@ def render_pacemaker_page() -> str:
 
 
 def _render_commands() -> Iterator[str]:
-    root = tree.CommandGroup().describe()
-    pages = {path: tree.load_command(path).describe() for path in tree.COMMANDS if path not in tree.HIDDEN}
+    root = command_group.CommandGroup().describe()
+    pages = {path: command_group.load_command(path).describe() for path in tree.COMMANDS if path not in tree.HIDDEN}
     shared = dict(row for page in (root, *pages.values()) for row in page.shared_options)
     yield "## Common options"
     yield "These mean the same in every command that has them. `hbctl COMMAND --help` shows which those are."
@@ -60,7 +60,7 @@ def _render_commands() -> Iterator[str]:
                     yield from _render_command(path, page, described)
     yield "## Internal commands"
     for path in tree.HIDDEN:
-        yield from (f"### hbctl {path}", _escape(tree.load_command(path).describe().description))
+        yield from (f"### hbctl {path}", _escape(command_group.load_command(path).describe().description))
 
 
 def _find_common_arguments(pages: dict[str, HelpPage]) -> dict[Row, list[str]]:

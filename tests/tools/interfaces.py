@@ -22,7 +22,7 @@ import click
 from hbcore.admin.metrics import prometheus
 from hbcore.alerts.compose import AlertFields, AlertKind
 from hbcore.api.analysis.alarms import ALARMS
-from hbcore.cli import hbctl, output, tree
+from hbcore.cli import command_group, hbctl, output, tree
 from hbcore.cli.operate import health
 from hbcore.config import yaml_schema
 from hbcore.config.parsers import authkeys, ha_cf_directives
@@ -67,7 +67,7 @@ def _walk_schema(schema: Any, path: str) -> Iterator[Names]:
 
 def list_commands() -> Iterator[Names]:
     for path in tree.COMMANDS:
-        params = [param for param in tree.load_command(path).params if not getattr(param, "hidden", False)]
+        params = [param for param in command_group.load_command(path).params if not getattr(param, "hidden", False)]
         arguments = [param for param in params if isinstance(param, click.Argument)]
         yield f"hbctl {path}", [f"required={sum(param.required for param in params)}"]
         for param in params:
@@ -76,7 +76,7 @@ def list_commands() -> Iterator[Names]:
             yield f"hbctl {path}", [*names, *(f"{names[0]}={choice}" for choice in choices)]
     yield "exit codes", (f"{name}={value}" for name, value in vars(output).items() if name.startswith("EXIT_"))
     yield "exit codes of health", (f"{name}={getattr(health, name)}" for name in health.STATE_NAMES)
-    for code, exit_code in hbctl.EXIT_CODES.items():
+    for code, exit_code in output.EXIT_CODES.items():
         yield f"errors with exit code {exit_code}", [code]
 
 

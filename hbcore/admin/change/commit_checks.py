@@ -9,7 +9,7 @@ from __future__ import annotations
 from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name, select_duties
+from hbcore.admin.check.preflight import select_duties
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import NodeChange
@@ -22,6 +22,7 @@ from hbcore.model.config_sync import is_compatible
 from hbcore.model.group_change import list_concerned_groups, subtract
 from hbcore.model.heartbeat import max_groups
 from hbcore.model.timing import lengthens_leases
+from hbcore.paths import get_local_node_name
 
 
 def check_members(

@@ -11,11 +11,11 @@ from hbcore.admin import service
 from hbcore.admin.change.changeset import Changeset, find_daemon, is_host_config
 from hbcore.admin.change.rollout import version_from_ref
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.model.config import ClusterConfig
+from hbcore.paths import get_local_node_name
 
 
 def find_assumption(draft: Changeset) -> Message | None:

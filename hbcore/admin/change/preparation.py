@@ -22,7 +22,6 @@ from hbcore.admin.change.rollout import Rollout, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import HaCfChange, ValidateConfigResult
 from hbcore.config.edit.node_edit import NodeEdit
@@ -40,7 +39,7 @@ from hbcore.host.storage.config_versions import (
 from hbcore.model.config import ClusterConfig, Voters
 from hbcore.model.config_sync import is_ancestor, is_compatible
 from hbcore.model.group_identity import find_edit_conflict
-from hbcore.paths import get_state_dir
+from hbcore.paths import get_local_node_name, get_state_dir
 
 
 def prepare(

@@ -22,7 +22,7 @@ from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import databases, drbd, members, readiness, removed_units
 from hbcore.admin.check.committed import enforce_new_refusals
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import get_local_node_name, run_preflight, select_duties
+from hbcore.admin.check.preflight import run_preflight, select_duties
 from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
@@ -39,7 +39,7 @@ from hbcore.host.storage.config_modes import PRIVATE_MODE
 from hbcore.host.storage.config_versions import StoreSnapshot, VersionStore, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, has_errors, is_shared_secret
-from hbcore.paths import KEY_FILES, TUNNEL_FILES
+from hbcore.paths import KEY_FILES, TUNNEL_FILES, get_local_node_name
 
 STAGING_PREFIX = ".hbcore-"
 STALE_AFTER_S = 600.0  # far longer than any validation takes

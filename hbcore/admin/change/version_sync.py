@@ -19,7 +19,7 @@ from hbcore.admin.change import commit_checks, ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import list_refusals
-from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.connection import connect
 from hbcore.api.client.target import ConnectionTarget
@@ -46,6 +46,7 @@ from hbcore.host.storage.config_versions import (
 from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
 from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, merge_lineages
 from hbcore.model.override import Override
+from hbcore.paths import get_local_node_name
 from hbcore.tunnel.protocol import node_socket_path
 
 

@@ -43,13 +43,16 @@ def validate_ocf_resources(
 
     Nothing is checked unless this process runs as root, because agents give other users different results.
     """
-    if os.geteuid() != 0:
+    targets = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in skip]
+    if os.geteuid() != 0 or not targets:
         return ()
     with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
-        return executor.submit(lambda: asyncio.run(_validate_all(config, config_dir, skip))).result()
+        return executor.submit(lambda: asyncio.run(_validate_all(config, config_dir, targets))).result()
 
 
-async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collection[Resource]) -> tuple[Problem, ...]:
+async def _validate_all(
+    config: ClusterConfig, config_dir: Path, targets: Collection[tuple[GroupDef, Resource]]
+) -> tuple[Problem, ...]:
     search_paths = AgentPaths(config_dir)
     semaphore = asyncio.Semaphore(MAX_CONCURRENCY)
     unmounted = {mount.directory for mount in iter_mounts(config.groups) if mount.directory}
@@ -77,7 +80,6 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
             if reason and not any(mount_point in reason for mount_point in unmounted):
                 findings.warning(group.location.line, "agent-validation-failed", resource=resource.name, output=reason)
 
-        targets = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in skip]
         await asyncio.gather(*(validate(group, resource) for group, resource in targets))
     return findings.finish()
 

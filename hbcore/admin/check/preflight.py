@@ -241,11 +241,6 @@ def select_duties(config: ClusterConfig, node: str) -> ClusterConfig:
     )
 
 
-def get_local_node_name() -> str:
-    """Return this node's name as hbcored determines it: HBCORE_NODE or the host name, in lowercase."""
-    return (os.environ.get("HBCORE_NODE") or os.uname().nodename).lower()
-
-
 def location_sort_key(problem: Problem) -> tuple[str, int]:
     """Return the key that sorts problems by file, then by line."""
     return problem.location.file, problem.location.line

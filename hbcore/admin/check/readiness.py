@@ -43,13 +43,15 @@ def check_disks(groups: Sequence[GroupDef], node: str, skip: Collection[Resource
     findings = ProblemReport("haresources")
     checked = [group for group in groups if node in group.prefer and any(item not in skip for item in group.resources)]
     required = [disk for disk in iter_required_disks(groups, node) if disk.group in checked]
+    visible = [disk for disk in required if os.geteuid() == 0 or not disk.is_volume_group]
 
     async def find_missing() -> list[RequiredDisk]:
-        visible = [disk for disk in required if os.geteuid() == 0 or not disk.is_volume_group]
-        return await anext(watch_disks(visible)) if visible else []
+        return await anext(watch_disks(visible))
 
-    with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
-        missing = executor.submit(asyncio.run, find_missing()).result()
+    missing = []
+    if visible:
+        with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
+            missing = executor.submit(asyncio.run, find_missing()).result()
     for disk in missing:
         group = disk.group
         findings.warning(

@@ -12,18 +12,12 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check import drbd, members, readiness
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.outcomes import list_outcomes
-from hbcore.admin.check.preflight import (
-    PreflightResult,
-    get_local_node_name,
-    location_sort_key,
-    run_preflight,
-    select_duties,
-)
+from hbcore.admin.check.preflight import PreflightResult, location_sort_key, run_preflight, select_duties
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Problem, Severity
-from hbcore.paths import get_config_dir, is_present
+from hbcore.paths import get_config_dir, get_local_node_name, is_present
 
 _SEVERITY_ORDER = (Severity.ERROR, Severity.WARNING, Severity.NOTE)
 

@@ -54,7 +54,7 @@ from hbcore.host.services import (
 )
 from hbcore.messages.coded_text import coded, ref_of
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity
-from hbcore.paths import TUNNEL_FILES, is_present
+from hbcore.paths import TUNNEL_FILES, get_local_node_name, is_present
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
@@ -80,7 +80,7 @@ MANAGER_PROCESSES = {"pacemaker": "pacemakerd"}  # those that are not named afte
 
 def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     """Inspect this node and the configuration in `config_dir`. May block for a few seconds."""
-    node = preflight.get_local_node_name()
+    node = get_local_node_name()
     checked = check_directory(config_dir, node)
     config = checked.config or load_config(config_dir).config
     problems = [item for item in checked.problems if item.code != "alarm-unit-enabled"]  # `services` has them all

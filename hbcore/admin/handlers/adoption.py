@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from hbcore.admin import disk_contents, local_daemon, service
 from hbcore.admin.change.adoption import describe_steps
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.agents import filesystem
@@ -37,7 +36,7 @@ from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, is_network_share
 from hbcore.model.events import OperationOutcome
-from hbcore.paths import get_agent_state_dir, get_runtime_dir
+from hbcore.paths import get_agent_state_dir, get_local_node_name, get_runtime_dir
 from hbcore.redact import redact_secrets
 
 PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Sequence
 
 from hbcore.admin.change.ha_cf_change import compute_digest
 from hbcore.admin.change.rollout import Rollout, query_peers
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import (
     AdminContext,
@@ -46,6 +45,7 @@ from hbcore.host.storage.secret_files import write_secret
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded, with_ref
 from hbcore.model.config import SECRETS_DIR, AlertTarget, is_shared_secret
+from hbcore.paths import get_local_node_name
 
 PATH = ("alerts", "to")
 _STORED_PATH = re.compile(rf"{SECRETS_DIR}/alert-([\w-]+)\.[0-9a-f]+")

@@ -17,7 +17,6 @@ from hbcore.admin.change.file_change import apply_settings, plan_file_change
 from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.report import check_path
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import (
@@ -75,6 +74,7 @@ from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
 from hbcore.model.undo import SettingKind, StateChange
 from hbcore.pacemaker import options, snapshot
+from hbcore.paths import get_local_node_name
 from hbcore.redact import MASK, MIN_TOKEN_CHARS, mask_shown_line
 
 MAX_VERSION_DIGITS = 10

@@ -18,7 +18,7 @@ from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.change.staging import check_files, is_private_file, problem_to_api, read_config_file
 from hbcore.admin.check import members
 from hbcore.admin.check.committed import enforce_new_refusals
-from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
 from hbcore.api.errors import ControlError, describe_write_error, make_message
@@ -32,7 +32,7 @@ from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_modes import PRIVATE_MODE, choose_mode
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents, VersionStore
 from hbcore.model.config import Severity, is_shared_secret
-from hbcore.paths import TUNNEL_FILES, get_state_dir
+from hbcore.paths import TUNNEL_FILES, get_local_node_name, get_state_dir
 
 HOST_FILES = (*CONFIG_FILES, *TUNNEL_FILES)
 

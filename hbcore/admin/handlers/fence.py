@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from hbcore.admin import fence_metadata, fencing_offer, name_matching, pair_watchdog
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.change.staging import problem_to_api
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
     ChangePlan,
@@ -66,6 +65,7 @@ from hbcore.file_text import decode_text
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, FenceMethod
 from hbcore.model.watchdog import derive_watchdog_policy
+from hbcore.paths import get_local_node_name
 from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
 
 CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request

@@ -10,7 +10,6 @@ import asyncio
 import re
 from collections.abc import Mapping
 
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
 from hbcore.admin.groups.checks import CheckData, list_changes, parse_target
 from hbcore.admin.groups.file_editor import GroupFileEditor
@@ -22,7 +21,7 @@ from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.host.procfs import omit_logs_on_shares
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig
-from hbcore.paths import get_runtime_dir
+from hbcore.paths import get_local_node_name, get_runtime_dir
 
 _MAX_NAME_PREFIX_CHARS = 50  # leaves room for the kind within `hbcore.config.parsers.checks.NAME_PATTERN`
 

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
 from hbcore.admin.change import manual_edits
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
     ChangePlan,
@@ -52,7 +51,7 @@ from hbcore.host.services import (
     has_systemd,
     is_enabled_at_boot,
 )
-from hbcore.paths import get_runtime_dir
+from hbcore.paths import get_local_node_name, get_runtime_dir
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
 

@@ -8,13 +8,13 @@ import os
 from hbcore.admin import inventory
 from hbcore.admin.change import cib
 from hbcore.admin.change.rollout import Rollout, query_peers
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, answer_query
 from hbcore.admin.groups import cib_editor, defaults, file_editor
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
 from hbcore.api.schema.inventory import GroupConfigInfo, GroupDefaults, NodeInventory
 from hbcore.pacemaker import snapshot
+from hbcore.paths import get_local_node_name
 
 
 @answer_query.register

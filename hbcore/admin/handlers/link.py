@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.change.ha_cf_change import apply_change, decode_file
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
 from hbcore.admin.name_matching import resolve_name
 from hbcore.api.errors import ControlError
@@ -21,6 +20,7 @@ from hbcore.host.net.procfs_net import PROC, list_local_addresses
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig
+from hbcore.paths import get_local_node_name
 
 DEFAULT_GROUP = MCAST_EXAMPLE[1]
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
     ChangePlan,
@@ -29,7 +28,7 @@ from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.migration_files import RETIRED_FILE
 from hbcore.messages.coded_text import coded
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, get_local_node_name
 
 
 def _require_root(context: AdminContext) -> None:

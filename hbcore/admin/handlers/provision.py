@@ -19,7 +19,6 @@ from hbcore.admin.change.changeset import find_daemon
 from hbcore.admin.change.rollout import query_peers
 from hbcore.admin.change.staging import stage_files
 from hbcore.admin.check.addresses import probe_addresses
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, answer_query
 from hbcore.admin.doctor.collect import collect_facts, try_connect
 from hbcore.admin.inventory import list_services
@@ -51,6 +50,7 @@ from hbcore.host.services import (
     is_virtual_machine,
 )
 from hbcore.messages.coded_text import coded
+from hbcore.paths import get_local_node_name
 
 PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart
 PROBE_INTERVAL_S = 0.1

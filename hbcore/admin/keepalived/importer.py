@@ -10,7 +10,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.check.commands import ConfiguredCommand, inspect_command
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.keepalived.leftovers import report_leftovers
 from hbcore.admin.keepalived.plan import ClusterPlan, NodeSetup, build_plan
 from hbcore.admin.keepalived.render import RenderedFile, render_plan
@@ -25,6 +24,7 @@ from hbcore.config.refusals import enforce_refusals
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.model.config import CheckKind, Problem, Severity, SourceLocation
+from hbcore.paths import get_local_node_name
 from hbcore.redact import redact_secrets
 
 

@@ -17,7 +17,6 @@ from xml.etree.ElementTree import Element
 import msgspec
 
 from hbcore.admin import local_daemon, service
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.export import fencing
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import AUTHKEY, CIB_XML, COROSYNC_CONF, SECRETS_DIR, export_pacemaker
@@ -44,7 +43,7 @@ from hbcore.model.config import ClusterConfig, Problem
 from hbcore.pacemaker.cib import node_limits
 from hbcore.pacemaker.cib.attributes import has_new_names
 from hbcore.pacemaker.options import fetch_cluster_properties
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, get_local_node_name
 
 PACEMAKER_UNITS = ("corosync.service", "pacemaker.service")
 MIN_VERSION = (2, 1)

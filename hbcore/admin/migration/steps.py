@@ -18,7 +18,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin import group_suspension, local_daemon, service, unit_release
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
 from hbcore.admin.migration.preflight import PACEMAKER_UNITS
@@ -48,7 +47,7 @@ from hbcore.model.override import Procedure
 from hbcore.model.watchdog import derive_watchdog_policy
 from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY, read_property
 from hbcore.pacemaker.status import Observation
-from hbcore.paths import get_agent_state_dir, get_config_dir, get_runtime_dir, get_state_dir
+from hbcore.paths import get_agent_state_dir, get_config_dir, get_local_node_name, get_runtime_dir, get_state_dir
 
 T = TypeVar("T")
 REASON = f"hbctl {BeginMigration.COMMAND}"

@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.channel import AdminChannel
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
@@ -27,7 +26,7 @@ from hbcore.file_text import decode_text
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import is_shared_secret
-from hbcore.paths import KEY_FILES, TUNNEL_FILES
+from hbcore.paths import KEY_FILES, TUNNEL_FILES, get_local_node_name
 from hbcore.tunnel import credentials
 
 T = TypeVar("T")

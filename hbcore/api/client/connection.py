@@ -308,9 +308,9 @@ class ApiClient:
         params = ConfigVersionParams(id=version_id, for_witness=self.hello.role != "admin")
         return await self._call("version", params, ConfigVersionInfo, CONFIG_TIMEOUT_S)
 
-    async def expect_change(self, *, on_peers: bool = False) -> None:
+    async def expect_change(self) -> None:
         """Have the node get ready to validate a change. 1.0.0 refuses this with the code "no-such-method"."""
-        await self._call("expect-change", ExpectChangeParams(on_peers=on_peers), EmptyPayload)
+        await self._call("expect-change", ExpectChangeParams(), EmptyPayload)
 
     async def validate_config(
         self, files: FileContents, nodes: NodeChange | None = None, ha_cf: HaCfChange | None = None

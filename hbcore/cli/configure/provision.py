@@ -13,8 +13,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema.base import Message
 from hbcore.cli.command import Invocation
 from hbcore.cli.diagnose.doctor import finding_to_json, format_finding
-from hbcore.cli.hbctl import EXIT_CODES
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.output import EXIT_CODES, EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 
 

@@ -26,9 +26,8 @@ from hbcore.api.client.session import ClientSession, Disconnected
 from hbcore.api.errors import INCONCLUSIVE_ERRORS, ControlError
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import MAX_TIMEOUT_S, DurationType, Invocation, command, option
-from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.operate.metrics import query_as_viewer
-from hbcore.cli.output import EXIT_NO_DAEMON, print_json, print_notice
+from hbcore.cli.output import EXIT_CODES, EXIT_NO_DAEMON, print_json, print_notice
 from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.messages import format_message
 

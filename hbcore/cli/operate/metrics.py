@@ -25,9 +25,8 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import Invocation, command, option
-from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.operate.status import fetch_status
-from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json, print_notice
+from hbcore.cli.output import EXIT_CODES, EXIT_NO_DAEMON, EXIT_OK, print_json, print_notice
 from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message

@@ -506,7 +506,7 @@ class DaemonBackend:
         if isinstance(params, ExpectChangeParams):
             if params.on_peers:
                 await self._peers.expect_change()
-            self._config_worker.expect_change()
+            self._config_worker.expect_change(is_validated=params.on_peers)
             return EmptyPayload()
         if isinstance(params, ForecastParams):
             if params.admit_only:

@@ -138,9 +138,9 @@ class ConfigWorkerClient:
         """Record that another configuration is in use."""
         self._environment["HBCORE_RUNNING"] = active_digest
 
-    def expect_change(self) -> None:
-        """Get ready to load a change that is being previewed."""
-        self._helpers.prepare("hbcore.admin.worker")
+    def expect_change(self, *, is_validated: bool) -> None:
+        """Get ready to load a change that is being previewed, and to validate it unless it `is_validated` here."""
+        self._helpers.prepare(["hbcore.admin.worker", "catch-up" if is_validated else "validate-config"])
 
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | ApiStruct:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.

@@ -1,9 +1,4 @@
-"""Call helpers that a fork server creates, which is much faster than starting an interpreter for each.
-
-For each call, the client sends a `HelperCall` and a new socket to the server's standard input. That socket becomes the
-helper's standard input and output. The helper writes its process ID as a line, reads the request up to the end of the
-stream, and replies with one line.
-"""
+"""Call helpers that a fork server creates, which is much faster than starting an interpreter for each."""
 
 from __future__ import annotations
 
@@ -18,17 +13,10 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from hbcore.host.process.fork_protocol import HelperCall
 from hbcore.host.process.run import MAX_OUTPUT_BYTES
 
 IDLE_TIMEOUT_S = 60.0  # the server takes about as much memory as the daemon, so an idle node has none
-MAX_CALL_BYTES = 1 << 18
-
-
-class HelperCall(msgspec.Struct, frozen=True):
-    """A request to run `main()` of the module `argv[0]`, with `environment` added to that of the server."""
-
-    argv: list[str]
-    environment: dict[str, str]
 
 
 class ForkClient:
@@ -63,12 +51,12 @@ class ForkClient:
                             signal.pidfd_send_signal(pidfd, signal.SIGKILL)
                     raise
 
-    def prepare(self, module: str) -> None:
+    def prepare(self, argv: list[str]) -> None:
         """Start a server unless one runs, and have it import a helper that will be called soon. Errors are ignored."""
         with contextlib.suppress(OSError):
             parent_sock, child_sock = socket.socketpair()
             with parent_sock, child_sock:  # a helper that gets no request exits
-                self._send(msgspec.msgpack.encode(HelperCall([module], {})), child_sock)
+                self._send(msgspec.msgpack.encode(HelperCall(argv, {})), child_sock)
 
     def close(self) -> None:
         """Have the server exit. Calls that it has been sent are still answered."""

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.api.command_support import COMMAND_SUPPORT, PACEMAKER, is_supported
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbtui.widgets.live_table import LiveTable
 from screens.app import HbApp
 from screens.base import UiAction
@@ -94,7 +94,7 @@ REFUSED = [path for path in COMMAND_SUPPORT if not is_supported(path, PACEMAKER)
 
 def hbctl(c: Cluster, line: str) -> RunResult:
     words = shlex.split(line)
-    asks = any("--yes" in param.opts for param in tree.load_command(tree.split_command(words)[0]).params)
+    asks = any("--yes" in param.opts for param in command_group.load_command(tree.split_command(words)[0]).params)
     program = ("env", "DRBD_RESOURCE=r0", sys.executable, "-m", "hbcore.cli.hbctl")
     return c.run("node1", *program, *words, *(["--yes"] if asks else []), timeout=300)
 

@@ -9,10 +9,10 @@ import pytest
 from hbcore.admin.change import preparation
 from hbcore.admin.change.adoption import build_inspection
 from hbcore.admin.change.file_change import plan_file_change
-from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, run_query
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.adoption import ServiceCopy
+from hbcore.paths import get_local_node_name
 
 
 def write_group(directory: Path, resource: str, script: str, settings: str = "") -> AdminContext:

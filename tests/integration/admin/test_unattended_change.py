@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import shutil
+import socket
 from pathlib import Path
 
 import pytest
@@ -11,9 +12,15 @@ import pytest
 from hbcore.admin import channel
 from hbcore.admin.channel import open_channel
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
+from hbcore.admin.local_daemon import announce_change
+from hbcore.api.methods import decode_params
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.load_balancer import DrainServer
+from hbcore.api.sanitize import decode_envelope
 from hbcore.api.schema.changes import ApplyResult
+from hbcore.api.schema.protocol import RpcRequest
+from hbcore.api.schema.replication import ExpectChangeParams
+from hbcore.api.server.listener import default_socket_path
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.queries import HOST
@@ -78,3 +85,13 @@ def test_reused_plan_does_not_overwrite_a_later_edit(config: Path) -> None:
     assert result.refusal is not None and result.refusal.code == "review-changed"
     assert (config / "ldirectord.cf").read_text() == f"{FILE}# edited\n"
     assert count_plans(config) == 1
+
+
+def test_change_is_announced_without_waiting_for_the_daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
+    with socket.create_server(str(default_socket_path()), family=socket.AF_UNIX) as listener, announce_change():
+        connection, _ = listener.accept()
+        with connection:
+            request = decode_envelope(connection.recv(4096), RpcRequest)
+            connection.sendall(b"the client is still connected")
+    assert decode_params(request.method, bytes(request.params)) == ExpectChangeParams(on_peers=True)

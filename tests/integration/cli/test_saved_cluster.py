@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli import tree
+from hbcore.cli import command_group
 from hbcore.cli.candidates import find_candidates
 from hbcore.cli.saved_cluster import NODE_COMMANDS
 from tests.support.api.hbctl import ServerThread, hbctl, runtime
@@ -85,4 +85,4 @@ def test_cluster_that_is_down_or_invalid_is_reported(runtime: Path, monkeypatch:
 
 def test_table_of_node_commands_names_real_commands_and_parameters() -> None:
     for path, parameter in NODE_COMMANDS.items():
-        assert parameter in ("", *(item.name for item in tree.load_command(path).params)), path
+        assert parameter in ("", *(item.name for item in command_group.load_command(path).params)), path

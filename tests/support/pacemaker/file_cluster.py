@@ -28,7 +28,7 @@ from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
-from hbcore.cli import tree
+from hbcore.cli import command_group
 from hbcore.cli.command import Invocation
 from hbcore.pacemaker import backend, history, tools
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
@@ -160,7 +160,7 @@ class FileCluster(CibFile):
     def hbctl(self, line: str) -> int:
         """Run a command in this process and return its exit code. Raises ControlError if it is refused."""
         words = shlex.split(line)
-        command = tree.load_command(path := " ".join(words[:2]))
+        command = command_group.load_command(path := " ".join(words[:2]))
         invocation = Invocation(yes=True)
         invocation.open_channel = lambda *_, **__: contextlib.nullcontext(self)  # type: ignore[method-assign]
         with command.make_context(path, words[2:], obj=invocation) as context:

@@ -19,7 +19,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.load_balancer import DrainServer
 from hbcore.api.requests.registry import decode_request, load_request_types
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.cli.command import Invocation
 
 CHANGES = {tag: kind for tag, kind in load_request_types().items() if issubclass(kind, ChangeRequest)}
@@ -91,7 +91,7 @@ def parse_back(request: ChangeRequest) -> object:
     """
     path = request.COMMAND.partition(" -")[0]  # an option may select the request
     words = shlex.split(request.format_command())[1 + len(path.split()) :]
-    command = tree.load_command(path)
+    command = command_group.load_command(path)
     _, surplus, _ = command.make_parser(click.Context(command)).parse_args(list(words))
     assert surplus == [], request.format_command()
     try:

@@ -12,7 +12,7 @@ import click
 import pytest
 
 from hbcore import __version__
-from hbcore.cli import hbctl, tree
+from hbcore.cli import command_group, hbctl, tree
 from hbcore.cli.command import HbctlParameter
 from hbcore.cli.help_page import format_page
 from hbcore.messages import CATALOG, i18n
@@ -47,7 +47,7 @@ def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> 
 def test_every_command_and_parameter_has_a_description() -> None:
     problems = []
     for path in (*GROUPS, *tree.COMMANDS):
-        command = tree.load_path(path)
+        command = command_group.load_path(path)
         text = CATALOG.get(command.help_code or "", "")
         if not (text[:1].isupper() and text.endswith(".") and len(i18n.first_sentence(text)) <= 60):
             problems.append(f"{path}: {text}")
@@ -60,7 +60,7 @@ def test_every_command_and_parameter_has_a_description() -> None:
 def test_every_command_has_examples_that_parse() -> None:
     problems = []
     for path, definition in tree.COMMANDS.items():
-        lines = iter_command_lines("\n".join(tree.load_command(path).describe().examples))
+        lines = iter_command_lines("\n".join(command_group.load_command(path).describe().examples))
         if definition not in [tree.COMMANDS[parse_command_line(line)] for line in lines]:
             problems.append(path)
     assert problems == []
@@ -68,7 +68,9 @@ def test_every_command_has_examples_that_parse() -> None:
 
 
 def test_every_cluster_command_takes_the_shared_options() -> None:
-    options = {path: {name for p in tree.load_command(path).params for name in p.opts} for path in tree.COMMANDS}
+    options = {
+        path: {name for p in command_group.load_command(path).params for name in p.opts} for path in tree.COMMANDS
+    }
     assert {path for path, names in options.items() if not names >= {"--host", "--socket", "--sudo"}} == LOCAL_COMMANDS
     assert [path for path, names in options.items() if "--json" not in names] == []
     assert [path for path, names in options.items() if ("--dry-run" in names) != ("--yes" in names)] == []
@@ -80,13 +82,15 @@ def test_every_command_has_one_path_and_hides_no_equivalent() -> None:
 
 
 def test_root_help_lists_every_visible_command_once() -> None:
-    assert sorted(name for names in tree.SECTIONS.values() for name in names) == sorted(tree.summarize_children(""))
+    assert sorted(name for names in tree.SECTIONS.values() for name in names) == sorted(
+        command_group.summarize_children("")
+    )
 
 
 def test_pacemaker_commands_and_options_have_their_own_sections() -> None:
-    common, pacemaker = ({name for name, _ in rows} for _, rows in tree.load_path("group").describe().commands)
+    common, pacemaker = ({name for name, _ in rows} for _, rows in command_group.load_path("group").describe().commands)
     assert "move" in common - pacemaker and "ban" in pacemaker - common
-    page = tree.load_path("resource edit").describe()
+    page = command_group.load_path("resource edit").describe()
     assert "--meta NAME=VALUE" in dict(page.pacemaker_options).keys() - dict(page.options).keys()
 
 
@@ -158,7 +162,9 @@ def test_usage_error_of_click_is_translated(run: Run, monkeypatch: pytest.Monkey
 def test_help_fits_the_terminal(language: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     with i18n.use_language({"HBCORE_LANG": language}):
-        pages = [format_page(tree.load_path(path).describe()._replace(examples=[])) for path in ("", "group move")]
+        pages = [
+            format_page(command_group.load_path(path).describe()._replace(examples=[])) for path in ("", "group move")
+        ]
     assert max(display_width(line) for page in pages for line in page.splitlines()) in range(70, 80)
 
 

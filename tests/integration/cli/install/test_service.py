@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import pytest
 
-from hbcore.cli import hbcored, manpages, tree
+from hbcore.cli import command_group, hbcored, manpages, tree
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.history.event_log import EventLog
 from hbcore.host.process import async_writer
@@ -120,7 +120,7 @@ def test_every_command_and_option_is_in_the_man_pages() -> None:
     pages = {name: unescape_roff(text) for name, text in manpages.render_pages().items()}
     for path in tree.COMMANDS.keys() - tree.HIDDEN:
         part = pages["hbctl.8"].partition(f"\n.SS {path}\n")[2].partition("\n.SS ")[0]
-        options = [p for p in tree.load_command(path).params if isinstance(p, click.Option) and not p.hidden]
+        options = [p for p in command_group.load_command(path).params if isinstance(p, click.Option) and not p.hidden]
         assert part and all(name in part for option in options for name in option.opts), path
     for action in hbcored.build_parser()._actions:
         assert all(option in pages["hbcored.8"] for option in action.option_strings)

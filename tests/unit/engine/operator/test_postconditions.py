@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.command_support import HBCORED, is_supported
-from hbcore.cli import tree
+from hbcore.cli import command_group, tree
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
@@ -45,7 +45,9 @@ def test_every_engine_command_has_a_postcondition() -> None:
 def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> None:
     section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
-    changing = {path for path in tree.COMMANDS if any(p.name == "dry_run" for p in tree.load_command(path).params)}
+    changing = {
+        path for path in tree.COMMANDS if any(p.name == "dry_run" for p in command_group.load_command(path).params)
+    }
     changing -= {*HOST_ONLY, *tree.HIDDEN, *(path for path in changing if not is_supported(path, HBCORED))}
     assert "group move" in changing
     assert {name for name in changing if f"`{name}`" not in first_column} == set()
