@@ -1,45 +1,37 @@
 """Entry point of the Pacemaker backend, `python -m hbcore.pacemaker`.
 
-By default it serves one client on the socket that is its standard input, and exits when that client disconnects. With
-`--listen` it runs as the service hbtui-pacemaker; see `hbcore.pacemaker.service`.
+By default it serves one client on the socket that is its standard input, and exits when that client disconnects.
+`--short-lived` says that the client defers its imports, so this process may too. With `--listen` it runs as the service
+hbtui-pacemaker; see `hbcore.pacemaker.service`.
 """
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import logging
-import socket
+import gc
 import sys
 
-from hbcore.api.client.relay import encode_refusal
-from hbcore.api.errors import ControlError
-from hbcore.api.server.server import ApiServer
-from hbcore.api.tasks import run_until_first_done
-from hbcore.history.event_log import EventLog
-from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.lazy_imports import defer_imports
 
 
-async def serve(sock: socket.socket) -> int:
-    """Serve one client on `sock` and return the exit code, which is 1 if the cluster state could not be read."""
-    # The client shares stderr, and asyncio would warn there about the tools that still run when it disconnects.
-    logging.getLogger("asyncio").setLevel(logging.ERROR)
-    server: ApiServer | None = None
-    event_log = EventLog("", None, lambda event: server.publish_event(event) if server else None)
-    try:
-        backend = await PacemakerBackend.create(event_log)
-    except ControlError as error:
-        with contextlib.suppress(OSError):  # the client may have disconnected
-            sock.sendall(encode_refusal(error))
-        return 1
-    server = ApiServer(backend)
-    await run_until_first_done(server.serve(sock), backend.watch(server))
-    return 0
+def main() -> int:
+    gc.disable()  # imports create little garbage
+    if "--short-lived" in sys.argv[1:]:
+        defer_imports()
+    import asyncio
+    import socket
+
+    if "--listen" in sys.argv[1:]:
+        from hbcore.pacemaker.service import run_service
+
+        job = run_service()
+    else:
+        from hbcore.pacemaker.single_client import serve
+
+        job = serve(socket.socket(fileno=0))
+    gc.freeze()
+    gc.enable()
+    return asyncio.run(job)
 
 
 if __name__ == "__main__":
-    if "--listen" in sys.argv[1:]:
-        from hbcore.pacemaker.service import run_service  # a single client does not need its imports
-
-        sys.exit(asyncio.run(run_service()))
-    sys.exit(asyncio.run(serve(socket.socket(fileno=0))))
+    sys.exit(main())

@@ -12,7 +12,7 @@ import contextlib
 import os
 import subprocess
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -88,6 +88,7 @@ CLUSTER_LOST_AFTER_S = 5.0  # without a response
 WATCH_RESTART_DELAY_S = 2.0
 MAX_SUBMITTED_ACTIONS = 1000
 
+MAX_REUSE_S = 0.1  # a snapshot or plan this new is as current as another would be by the time that it is complete
 CONTROLLER_POLL_S = 0.04  # while the transition that follows a patch may be about to end
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
 REACTION_TIME_S = 3.0  # a cleanup or a transient attribute reaches the CIB only after its tool has returned
@@ -124,6 +125,15 @@ class SubmittedAction(Struct, frozen=True):
         return not self.command
 
 
+class _Preview(Struct, frozen=True):
+    """The plan for an action, the state on which it rests, and the monotonic time at which it was complete."""
+
+    action: Action
+    before: Observation
+    planned: planner.CrmCommandPlan
+    completed_s: float
+
+
 class PacemakerBackend:
     """The API backend for a Pacemaker cluster.
 
@@ -146,6 +156,10 @@ class PacemakerBackend:
         self._epoch: str | None = None  # the CIB's configuration version
         self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
         self._capture_started_s = time.monotonic()  # when the latest capture began
+        self._corosync_read_s = self._capture_started_s
+        self._capturing_requests = 0  # those in progress that capture the state by themselves
+        self._first_snapshot_until_s = 0.0  # see `expect_request`
+        self._preview: _Preview | None = None  # the latest one, until an action is executed
         self._next_fence_poll_s = 0.0
         self._unlisted_nodes: list[str] = []  # `stonith_admin --list` found no fence device for them
         self._service_alarms: Sequence[Alarm] = ()
@@ -174,6 +188,13 @@ class PacemakerBackend:
     def snapshot(self) -> PacemakerSnapshot:
         """The snapshot on which the current status is based."""
         return self._snapshot
+
+    def expect_request(self) -> None:
+        """Let the next plan rest on the current snapshot if it is requested at once.
+
+        Call this only if the snapshot was captured for the sole client, and thus after its command was given.
+        """
+        self._first_snapshot_until_s = time.monotonic() + MAX_REUSE_S
 
     def set_service_alarms(self, alarms: Sequence[Alarm]) -> None:
         """Replace the alarms that hbtui-pacemaker raises about itself. They appear with the next snapshot."""
@@ -248,7 +269,35 @@ class PacemakerBackend:
         return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> ActionPlan:
-        return self._add_downtime(action, (await planner.plan_action(action, await self._observe())).plan)
+        preview = self._preview = await self._plan(action)
+        return self._add_downtime(action, preview.planned.plan)
+
+    async def _plan(self, action: Action) -> _Preview:
+        with self._capturing():
+            has_snapshot, self._first_snapshot_until_s = time.monotonic() < self._first_snapshot_until_s, 0.0
+            if not has_snapshot:
+                await self.refresh()
+            before = self._observation
+            return _Preview(action, before, await planner.plan_action(action, before), time.monotonic())
+
+    def _take_preview(self, action: Action) -> _Preview | None:
+        """Return the plan that a script has just requested for this action. One that a user has read is made again.
+
+        Its patch holds only for the configuration from which it was made, so it cannot overwrite another change.
+        """
+        preview, self._preview = self._preview, None
+        if preview is None or action.plan_digest is not None or time.monotonic() - preview.completed_s >= MAX_REUSE_S:
+            return None
+        return preview if replace(preview.action, max_level=action.max_level) == action else None
+
+    @contextlib.contextmanager
+    def _capturing(self) -> Iterator[None]:
+        """Mark a request that keeps the status current, so that `_refresh_in_turn` leaves the CPU to it."""
+        self._capturing_requests += 1
+        try:
+            yield
+        finally:
+            self._capturing_requests -= 1
 
     def _add_downtime(self, action: Action, plan: ActionPlan) -> ActionPlan:
         is_node_loss = action.verb in (planner.WHAT_IF_VERB, "fence")
@@ -256,10 +305,6 @@ class PacemakerBackend:
         return replace(
             plan, effects=add_measured_downtime(plan.effects, events, self._status, is_node_loss=is_node_loss)
         )
-
-    async def _observe(self) -> Observation:
-        await self.refresh()
-        return self._observation
 
     @property
     def _observation(self) -> Observation:
@@ -274,8 +319,8 @@ class PacemakerBackend:
         process: subprocess.Popen[bytes] | None = None
         retry_until_s = time.monotonic() + RETRY_WINDOW_S
         for _ in range(MAX_PATCH_ATTEMPTS):
-            before = await self._observe()
-            planned = await planner.plan_action(action, before)
+            preview = self._take_preview(action) or await self._plan(action)
+            before, planned = preview.before, preview.planned
             plan = refuse_unless_confirmed(planned.plan, action)
             if plan.refusal is None and action.verb == planner.WHAT_IF_VERB:
                 plan = replace(plan, refusal=make_message("preview-only"))
@@ -284,7 +329,8 @@ class PacemakerBackend:
             if planned.command.long_running:
                 process = planner.spawn_command(planned.command)
                 break
-            plan = replace(plan, refusal=await planner.execute_plan(planned))
+            with self._capturing():
+                plan = replace(plan, refusal=await planner.execute_plan(planned))
             if plan.refusal is None or plan.refusal.code != "state-changed" or time.monotonic() > retry_until_s:
                 break
         if plan.refusal is not None:
@@ -300,6 +346,7 @@ class PacemakerBackend:
     ) -> int:
         """Record an accepted action and return its command ID."""
         self._changed.set()
+        self._preview = None  # one that was made meanwhile may predate this action
         for earlier in self._submitted.values():
             if earlier.process is not None:
                 earlier.process.poll()  # reaps one that has outlasted its result
@@ -355,6 +402,10 @@ class PacemakerBackend:
             return SettleResult(
                 done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(command_id))]
             )
+        with self._capturing() if submitted.is_patch else contextlib.nullcontext():
+            return await self._await_result(command_id, submitted, timeout_s)
+
+    async def _await_result(self, command_id: int, submitted: SubmittedAction, timeout_s: float) -> SettleResult:
         action = submitted.goal.action
         deadline = time.monotonic() + timeout_s
         idle_polls, is_first = 0, True
@@ -383,7 +434,7 @@ class PacemakerBackend:
                 await planner.patch_cib(lambda cib: undo.end_returns(cib, changes))
             else:
                 messages += await pins.finish_moves(submitted.goal.moves or [action], self._observation)
-            await self.refresh()
+            await self.refresh(follows_patch=True)
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
     async def _await_next_poll(self, submitted: SubmittedAction, *, is_first: bool) -> None:
@@ -412,7 +463,7 @@ class PacemakerBackend:
         if is_running and goal.action.verb != "group-restart":
             return True
         _, actions = await planner.run_scheduler("--live-check")
-        await self.refresh()
+        await self.refresh(follows_patch=submitted.is_patch)
         if is_running and not outcomes.has_restart_failed(goal, self._observation):
             return True
         group_by_resource = planner.map_resources_to_groups(self._status)
@@ -484,11 +535,13 @@ class PacemakerBackend:
     async def _refresh_in_turn(self) -> None:
         """Refresh the status, but no sooner than POLL_INTERVAL_S after the last capture began.
 
-        A request captures the state too. If one does so meanwhile, its snapshot is recent enough.
+        A request captures the state too. If one does so meanwhile, its snapshot is recent enough. While one is in
+        progress, the interval is IDLE_INTERVAL_S. That is well within FAST_POLL_WINDOW_S, so no change is missed.
         """
         requested_s = time.monotonic()
         await asyncio.sleep(self._capture_started_s + POLL_INTERVAL_S - requested_s)
-        if self._capture_started_s < requested_s:
+        is_left_to_request = self._capturing_requests and time.monotonic() - self._capture_started_s < IDLE_INTERVAL_S
+        if self._capture_started_s < requested_s and not is_left_to_request:
             await self.refresh()
 
     async def _run_crm_mon(self) -> None:
@@ -540,14 +593,18 @@ class PacemakerBackend:
         self._status = replace(self._status, at=time.time())
         self._refreshed_s = time.monotonic()
 
-    async def refresh(self) -> None:
+    async def refresh(self, *, follows_patch: bool = False) -> None:
         """Capture a snapshot and update the status and events.
 
-        Of two concurrent refreshes, the one that started later wins, whichever finishes first.
+        Of two concurrent refreshes, the one that started later wins, whichever finishes first. A patch of the CIB does
+        not affect Corosync, so a refresh that `follows_patch` reads that only as often as an idle backend does.
         """
         started_s = self._capture_started_s = time.monotonic()
-        state = await snapshot.capture()
+        is_recent = follows_patch and started_s - self._corosync_read_s < LINK_POLL_INTERVAL_S
+        state = await snapshot.capture(self._snapshot if is_recent else None)
         if started_s >= self._snapshot_started_s:
+            if state.corosync is not self._snapshot.corosync:
+                self._corosync_read_s = started_s
             self._snapshot_started_s = started_s
             self._apply_snapshot(state)
 

@@ -23,6 +23,8 @@ from hbcore.redact import KNOWN_SECRETS, find_secrets
 
 LOCAL_HOSTNAME_KEY = "this machine"  # added to Corosync's keys to identify this node, since only root can read those
 LINK_STATE_KEY = re.compile(r"stats\.knet\.node(?P<node>\d+)\.(?P<link>\w+)\.connected")  # cmap_keys(7)
+# Each key is one call to Corosync, so only those with these prefixes are read.
+CMAP_PREFIXES = ("nodelist.", "quorum.", "totem.", "runtime.config.totem.token")
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
 CONTROLLER_TIMEOUT_S = 0.4  # crmadmin would wait 30 s for a DC that has been lost
 
@@ -85,18 +87,17 @@ class PacemakerSnapshot(Struct, frozen=True):
         return nodes
 
 
-async def capture() -> PacemakerSnapshot:
+async def capture(recent: PacemakerSnapshot | None = None) -> PacemakerSnapshot:
     """Run the tools concurrently and return their combined output.
+
+    Args:
+        recent: A snapshot from which to take Corosync's part, unless a node's state or the quorum has changed since.
 
     Raises:
         ControlError: "pcmk-stopped", "pcmk-not-permitted", "pcmk-unreadable" or "pcmk-tool-timeout".
     """
-    mon, cib, quorum, cmap, link_stats = await asyncio.gather(
-        tools.run(*CRM_MON_ARGV),
-        tools.run("cibadmin", "--query"),
-        tools.run("corosync-quorumtool", "-s"),
-        tools.run("corosync-cmapctl"),
-        fetch_link_stats(),
+    mon, cib, corosync = await asyncio.gather(
+        tools.run(*CRM_MON_ARGV), tools.run("cibadmin", "--query"), _read_corosync(recent)
     )
     mon_xml = _parse_result(mon)
     cib_xml = _parse_result(cib)
@@ -104,12 +105,24 @@ async def capture() -> PacemakerSnapshot:
         raise ControlError("pcmk-stopped", output="no nodes found")
     pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password
     KNOWN_SECRETS.add(*find_secrets(f"{pair.get('name')}={pair.get('value', '')}" for pair in pairs))
-    hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
-    return PacemakerSnapshot(
-        mon_xml,
-        cib_xml,
-        {**hostname, **parse_key_values(quorum.stdout, ":"), **parse_key_values(cmap.stdout), **link_stats},
+    state = PacemakerSnapshot(mon_xml, cib_xml, corosync)
+    if recent is not None and _describe_membership(state) != _describe_membership(recent):
+        return PacemakerSnapshot(mon_xml, cib_xml, await _read_corosync(None))
+    return state
+
+
+async def _read_corosync(recent: PacemakerSnapshot | None) -> Mapping[str, str]:
+    if recent is not None:
+        return recent.corosync
+    quorum, cmap, link_stats = await asyncio.gather(
+        tools.run("corosync-quorumtool", "-s"), tools.run("corosync-cmapctl", *CMAP_PREFIXES), fetch_link_stats()
     )
+    hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
+    return {**hostname, **parse_key_values(quorum.stdout, ":"), **parse_key_values(cmap.stdout), **link_stats}
+
+
+def _describe_membership(state: PacemakerSnapshot) -> object:
+    return state.list_node_flags(), state.cib.get("have-quorum")
 
 
 async def probe_daemons() -> bool:

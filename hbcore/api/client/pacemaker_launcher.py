@@ -17,6 +17,7 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.api.file_lock import is_locked
 from hbcore.api.server.listener import SOCKET_NAME
+from hbcore.lazy_imports import is_deferring
 from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, PACEMAKER_LOCK_FILE, get_config_dir, get_runtime_dir
 
 COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
@@ -38,7 +39,7 @@ def launch_pacemaker_backend(path: Path) -> socket.socket | None:
     client_sock, backend_sock = socket.socketpair()
     with backend_sock:
         subprocess.Popen(
-            python_argv("hbcore.pacemaker"),
+            python_argv("hbcore.pacemaker", *(["--short-lived"] if is_deferring() else [])),
             stdin=backend_sock.fileno(),
             stdout=subprocess.DEVNULL,
             start_new_session=True,
