@@ -167,7 +167,12 @@ class ApiClient:
         return self._disconnect_error is None
 
     async def get_status(self) -> ClusterStatus:
-        return await self._call("status", EmptyPayload(), ClusterStatus)
+        """Return the node's own status. The groups that have not changed since the last one are not decoded again."""
+        encoded = await self._call("status", EmptyPayload(), msgspec.Raw)
+        try:
+            return translate(self._status_decoder.decode(bytes(encoded)))
+        except MalformedMessageError as error:
+            raise ControlError("bad-response", target=self.target_name, error=error) from None
 
     async def get_status_for_merging(self) -> ClusterStatus:
         """Return at least those parts of the node's status that another node's merged view takes from it."""
