@@ -16,7 +16,7 @@ import hmac
 import json
 import os
 from collections.abc import Iterable, Mapping
-from ipaddress import ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -145,8 +145,8 @@ def _check_peers(nodes: Mapping[str, str], groups: Iterable[GroupDef]) -> None:
 
     The peers are not asked, because they may be down, or not have their containers yet.
     """
+    subnet, _ = _get_own_subnet(nodes)
     own = nodes[get_local_node_name()]
-    subnet = next(subnet for subnet, _ in procfs_net.list_connected_subnets() if ip_address(own) in subnet)
     taken = {*procfs_net.list_local_addresses(), *(vip.ip for group in groups for vip in group.addresses)}
     if subnet.num_addresses > 2:  # RFC 3021
         taken |= {str(subnet.network_address), str(subnet.broadcast_address)}
@@ -155,6 +155,19 @@ def _check_peers(nodes: Mapping[str, str], groups: Iterable[GroupDef]) -> None:
             raise ControlError("image-peer-no-subnet", node=node, ip=ip, subnet=str(subnet))
         if ip != own and ip in taken:
             raise ControlError("image-peer-not-host", node=node, ip=ip)
+
+
+def _get_own_subnet(nodes: Mapping[str, str]) -> tuple[IPv4Network | IPv6Network, str]:
+    """Return the subnet of this host's address in HB_NODES, and its interface. Raises ControlError if there is none."""
+    node = get_local_node_name()
+    if node not in nodes:
+        raise ControlError("image-node-unlisted", node=node, nodes=", ".join(nodes))
+    if nodes[node] not in procfs_net.list_local_addresses():
+        raise ControlError("image-address-absent", node=node, ip=nodes[node])
+    for subnet, device in procfs_net.list_connected_subnets():
+        if ip_address(nodes[node]) in subnet:
+            return subnet, device
+    raise ControlError("image-node-no-subnet", node=node, ip=nodes[node])
 
 
 def _require_subnet(vip: Address) -> None:
@@ -211,12 +224,7 @@ def _parse_virtual_ip(spec: str) -> str | ParseFailure:
 
 def _render_ha_cf(nodes: Mapping[str, str], ping: str) -> str:
     """Return this host's ha.cf. It names no log file, because the container runtime keeps and rotates the output."""
-    node = get_local_node_name()
-    if node not in nodes:
-        raise ControlError("image-node-unlisted", node=node, nodes=", ".join(nodes))
-    device = procfs_net.find_subnet_interface(nodes[node], procfs_net.list_connected_subnets())
-    if device is None or nodes[node] not in procfs_net.list_local_addresses():
-        raise ControlError("image-address-absent", node=node, ip=nodes[node])
+    _, device = _get_own_subnet(nodes)
     if ping:
         ping = parse_option(PING, ping, values.parse_host_ipv4)
     elif route := procfs_net.find_default_route():

@@ -25,6 +25,8 @@ MESSAGES: dict[str, str] = {
     "container its name with --hostname. It also needs --network host.",
     "image-address-absent": "HB_NODES gives {node} the address {ip}, which no interface has. Correct it, or add "
     "--network host.",
+    "image-node-no-subnet": "HB_NODES gives {node} the address {ip}, but this host has no route to its subnet. Check "
+    "the address's mask and interface, or mount a configuration: docs/recipes/image.md",
     "image-peer-no-subnet": "HB_NODES gives {node} the address {ip}, which is not in this host's subnet {subnet}. "
     "Correct it, or mount a configuration: docs/recipes/image.md",
     "image-peer-not-host": "HB_NODES gives {node} the address {ip}, which is a virtual IP, or belongs to this host or "

@@ -184,6 +184,19 @@ def test_address_of_a_peer_can_be_corrected_until_ha_cf_is_edited() -> None:
 
 
 @in_namespace
+def test_own_address_that_has_left_its_subnet_is_refused() -> None:
+    with become_node2() as (directory, variables):
+        empty = directory.with_name("empty")
+        empty.mkdir()
+        prepare_config(directory, variables)
+        moved = variables | {"HB_NODES": "node1=10.0.0.11,node2=10.0.0.2"}
+        for verb, mask, code in (("del", "24", "image-address-absent"), ("add", "32", "image-node-no-subnet")):
+            subprocess.run(["ip", "address", verb, f"10.0.0.2/{mask}", "dev", "eth0"], check=True)
+            assert find_refusal(directory, moved) == code
+            assert find_refusal(empty, variables) == code
+
+
+@in_namespace
 def test_new_secret_replaces_only_the_keys() -> None:
     with become_node2() as (directory, variables):
         prepare_config(directory, variables)
