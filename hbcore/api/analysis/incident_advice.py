@@ -399,7 +399,10 @@ class Adviser:
             command = COMMAND_SUPPORT["fence list"].alternative
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
-        text = coded(f"step-{cause.step}", **args) if cause.step else self._find_remedy(lead.problem.coded)
+        # Several nodes may report the cause, and the report of another release may lack the advice.
+        reports = (item.problem.coded for item in self._findings if (item.code, item.group) == (lead.code, lead.group))
+        remedies = filter(None, map(self._find_remedy, reports))
+        text = coded(f"step-{cause.step}", **args) if cause.step else next(remedies, "")
         if not text:  # the problem itself is among the details, and is no advice
             command = command or _choose_diagnostic_command(cause, group)
             text = coded("step-diagnose", command=command)

@@ -695,6 +695,15 @@ def test_standby_that_sees_only_heartbeats_does_not_advise_online_during_a_faili
     assert check_incidents(status)[0].action.action is None
 
 
+@pytest.mark.parametrize("adviser", ["a", "b"])
+def test_advice_is_given_even_if_only_one_report_of_the_cause_has_it(adviser: str) -> None:
+    group = healthy_status().groups[0]
+    advice = {adviser: {"repair": coded("failover-choose", group=group.name)}}
+    alarms = [raised("why-no-home", group.name, node, group=group.name, **advice.get(node, {})) for node in "ab"]
+    (incident,) = check_incidents(replace(status_with_lost_nodes(list("ab"), {}), groups=[group], alarms=alarms))
+    assert (incident.action.text.code, incident.further_steps) == ("remedy-why-no-home", [])
+
+
 def test_advice_of_a_quoted_error_follows_the_next_action() -> None:
     error = coded("members-edited", listed="a, b", members="a, b, c")
     status = replace(
