@@ -73,7 +73,7 @@ cat > lan.conf << END
 name "{node}"
 set_working_mc 0x20
 startlan 1
-  addr 0.0.0.0 {port}
+  addr {address} {port}
   priv_limit admin
   allowed_auths_admin md5
   guid a123456789abcdefa123456789abcdef
@@ -103,7 +103,8 @@ class RemoteAdmin:
         """Start a BMC that controls the node's power, and return its parameters for fence_ipmilan, without password."""
         port = 6230 + int(node[-1])
         pdu = f"{PDU_ADDRESS}/{PDU_PORT}"
-        self._run_script("client", START_BMC.format(node=node, port=port, pdu=pdu, password=BMC_PASSWORD))
+        script = START_BMC.format(node=node, address=CLIENT, port=port, pdu=pdu, password=BMC_PASSWORD)
+        self._run_script("client", script)
         until(lambda: f":{port} " in self._run_script("client", "ss -lnu"), interval=0.2)
         return f"ip={CLIENT} ipport={port} lanplus=1 cipher=3 username=admin"
 
