@@ -7,6 +7,7 @@
     services     put Debian's own web servers and databases under cluster control, and inject faults
     routine      administer Apache, MariaDB and PostgreSQL in such a cluster: upgrades, restarts, reboots and mistakes
     roll         patch and reboot a proxy and PostgreSQL with `hbctl cluster roll`: three nodes, Pacemaker and a pair
+    upgrade      upgrade the latest release under clients, as the changelog says: three nodes, and two kinds of pair
 
 These parts run only if they are named. Each installs the package on two nodes of one system, and tests a failover:
 
@@ -34,6 +35,7 @@ from typing import NamedTuple
 from hbcore import __version__
 from scripts.package import DIST_DIR, resolve_architecture, to_file_name
 from tests.support.cited_guides import list_cited_guides
+from tests.support.cluster.baseline import build_baseline_package
 from tests.support.cluster.clean_systems import (
     MIRROR,
     SYSTEMS_DIR,
@@ -50,6 +52,7 @@ from tests.support.cluster.stock.roll import ROLL_CLUSTERS, ROLL_SERVICES, run_r
 from tests.support.cluster.stock.routine import PACKAGES, TASKS, prepare_routine
 from tests.support.cluster.stock.scenarios import FAULTS, add_groups
 from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
+from tests.support.cluster.stock.upgrade import DISRUPTIONS, UPGRADE_CLUSTERS
 from tests.support.paths import ROOT
 
 RESULTS_DIR = ROOT / "build/measurements"
@@ -80,7 +83,6 @@ MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
 Scenarios = Mapping[str, Callable[[StockCluster], None]]
 UPGRADE_VERSION = f"{__version__}+999999"  # later than the build of any commit
-ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
 # Fetches the page continuously until stdin is closed, then prints its statistics.
 CLIENT_SCRIPT = """
@@ -280,13 +282,19 @@ def open_report(name: str) -> Iterator[Reporter]:
     result_file.write_text("\n".join(lines) + "\n")
 
 
+def clear_directory(name: str) -> Path:
+    """Return an empty directory for the files of a cluster."""
+    directory = SYSTEMS_DIR / name
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir()
+    return directory
+
+
 def check_services(part: str, suite: str, package: Path, names: Sequence[str], scenarios: Scenarios) -> None:
     """Create one cluster with these services, and run each scenario on all of them at once."""
     tree = bootstrap_services(suite)
     services = [service for service in describe_services(tree) if service.name in names]
-    directory = SYSTEMS_DIR / f"{suite}-{part}-cluster"
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir()
+    directory = clear_directory(f"{suite}-{part}-cluster")
     print(f"{suite}: creating a cluster; its commands and journals go to {directory}/*.log", flush=True)
     with open_report(f"{part}-{suite}") as report, run_stock_cluster(directory, services, tree, package) as cluster:
         for name, scenario in scenarios.items():
@@ -304,9 +312,7 @@ def check_roll(clusters: Sequence[str]) -> None:
     services = [service for service in describe_services(tree) if service.name in ROLL_SERVICES]
     for name in clusters:
         size, scenarios = ROLL_CLUSTERS[name]
-        directory = SYSTEMS_DIR / f"roll-{name}-cluster"
-        shutil.rmtree(directory, ignore_errors=True)
-        directory.mkdir()
+        directory = clear_directory(f"roll-{name}-cluster")
         with (
             open_report(f"roll-{name}") as report,
             run_stock_cluster(directory, services, tree, package, size) as cluster,
@@ -314,6 +320,24 @@ def check_roll(clusters: Sequence[str]) -> None:
         ):
             for scenario in scenarios:
                 report(f"{name}: {scenario.__name__}: {site.run_scenario(scenario)}")
+
+
+def check_release_upgrade(clusters: Sequence[str]) -> None:
+    """Upgrade each of the `UPGRADE_CLUSTERS` from the latest release, on Debian 12."""
+    tree = bootstrap_services("bookworm", "roll", ROLL_PACKAGES, DISABLE_PACEMAKER)
+    released, package = build_baseline_package(), build_package("deb")
+    services = [service for service in describe_services(tree) if service.name in ROLL_SERVICES]
+    for name in clusters:
+        size, has_fencing, scenario = UPGRADE_CLUSTERS[name]
+        directory = clear_directory(f"upgrade-{name}-cluster")
+        with (
+            open_report(f"upgrade-{name}") as report,
+            run_stock_cluster(directory, services, tree, released, size, has_fencing=has_fencing) as cluster,
+        ):
+            scenario(cluster, package)
+            ((database, disk),) = cluster.disks.items()
+            assert not disk.double_mounts
+            report(f"{name}: {scenario.__name__}: passed, {len(cluster.clients[database].acknowledged)} rows kept")
 
 
 def check_package(kind: str) -> None:
@@ -466,7 +490,7 @@ def check_upgrade(
     events_command = f"hbctl events --since {since:.0f} --limit 1000 --json"
     alarms = {
         json.loads(line)["code"] for system in pair for line in system.run(events_command).splitlines()
-    } & ALARM_CODES
+    } & DISRUPTIONS
     report(
         f"rolling upgrade of both nodes: {format_client_stats(stats)}; alarms: {', '.join(sorted(alarms)) or 'none'}"
     )
@@ -514,7 +538,7 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    default_parts = [*PACKAGE_MANAGERS, "arm64", "old-python", "first", "services", "routine", "roll"]
+    default_parts = [*PACKAGE_MANAGERS, "arm64", "old-python", "first", "services", "routine", "roll", "upgrade"]
     parts = [*default_parts, *SYSTEMS]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=default_parts, metavar="PART", help=", ".join(parts))
@@ -525,6 +549,9 @@ def main() -> None:
     selection.add_argument("--fault", nargs="+", choices=FAULTS, default=list(FAULTS))
     selection.add_argument("--task", nargs="+", choices=TASKS, default=list(TASKS))
     parser.add_argument("--cluster", nargs="+", choices=ROLL_CLUSTERS, default=list(ROLL_CLUSTERS), help="for `roll`")
+    parser.add_argument(
+        "--upgraded", nargs="+", choices=UPGRADE_CLUSTERS, default=list(UPGRADE_CLUSTERS), help="for `upgrade`"
+    )
     options = parser.parse_args()
     if unknown := set(options.parts) - set(parts):
         parser.error(f"unknown part {min(unknown)}; choose from {', '.join(parts)}")
@@ -545,6 +572,8 @@ def main() -> None:
         check_first_services()
     if "roll" in options.parts:
         check_roll(options.cluster)
+    if "upgrade" in options.parts:
+        check_release_upgrade(options.upgraded)
     if {"services", "routine"}.isdisjoint(options.parts):
         return
     package = build_package("deb")

@@ -192,7 +192,13 @@ def wait_for(condition: Callable[[], object], description: str) -> None:
 
 @contextmanager
 def run_stock_cluster(
-    directory: Path, services: Sequence[StockService], base: Path, package: Path, size: int = 2
+    directory: Path,
+    services: Sequence[StockService],
+    base: Path,
+    package: Path,
+    size: int = 2,
+    *,
+    has_fencing: bool = True,
 ) -> Iterator[StockCluster]:
     """Yield a healthy cluster that does not manage the services yet.
 
@@ -202,6 +208,7 @@ def run_stock_cluster(
         base: A Debian tree that has those services.
         package: The package of hbtui to install.
         size: The number of nodes.
+        has_fencing: Each node gets a fence device.
     """
     names = [f"node{number + 1}" for number in range(size)]
     with ExitStack() as stack:
@@ -235,7 +242,7 @@ def run_stock_cluster(
         cluster = StockCluster(admin, rack, stack.enter_context(observe(nodes)), disks, clients)
         stack.push(partial(_print_status_on_error, nodes))
         cluster.hbctl(f"cluster setup {' '.join(names)} --address {VIP} --profile vm --yes")
-        for node in nodes:
+        for node in nodes if has_fencing else ():
             cluster.hbctl(f"fence add {node.name} fence_lab port={node.name} --yes")
         cluster.wait_healthy()
         yield cluster
