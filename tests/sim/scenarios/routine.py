@@ -31,6 +31,11 @@ def _require(world: SimWorld, condition: Callable[[], object], failure: str) -> 
         world.checker.fail("R", failure)
 
 
+def _has_planned_move(world: SimWorld, since_ns: int) -> bool:
+    recent = (entry for entry in world.log if entry.at_ns >= since_ns)
+    return any(entry.code == "moving" and dict(entry.args)["why"] in PLANNED_MOVES for entry in recent)
+
+
 @contextmanager
 def expect_no_stops(world: SimWorld, groups: tuple[GroupDef, ...]) -> Iterator[None]:
     """Require that no service of the groups stops during the block or shortly after it."""
@@ -38,8 +43,7 @@ def expect_no_stops(world: SimWorld, groups: tuple[GroupDef, ...]) -> Iterator[N
     since_ns = world.now - AFTERMATH_S * SECOND  # a planned move may already be under way
     yield
     world.run(AFTERMATH_S)
-    recent = (entry for entry in world.log if entry.at_ns >= since_ns)
-    if any(entry.code == "moving" and dict(entry.args)["why"] in PLANNED_MOVES for entry in recent):
+    if _has_planned_move(world, since_ns):
         return
     for group in groups:
         if world.checker.history.service_stops[group.name] > before[group.name]:
@@ -52,7 +56,11 @@ def _run(world: SimWorld, rng: RandomStream, command: Command) -> bool:
     if daemon.run_command(command):
         return False
     *_, pending = daemon.engine.pending_commands.values()
+    since_ns = world.now
     recovery.run_until(world, lambda: pending.finished_ns, STEP_LIMIT_S)
+    is_interrupted = pending.finished_ns and not pending.done_ns and _has_planned_move(world, since_ns)
+    if command.verb is CommandVerb.RESTART and is_interrupted:
+        return True  # a failback has come first, and the command says that it has failed
     if not pending.done_ns:
         world.checker.fail("R", f"{command.verb} has not succeeded: {pending.unmet}")
     for machine in world.machines:

@@ -147,6 +147,8 @@ class CommandLedger:
             return True
         if group in self._active[machine]:  # a node in standby recovers a group until it can hand it over
             return False
+        if all(self.may_apply(machine, CommandVerb.STANDBY, node) for node in machine.config.nodes):
+            return False  # simultaneous standbys leave the group running (docs/design/placement.md#moves)
         return self._must_obey(machine, CommandVerb.STANDBY, machine.name) and not _has_only_copy(machine, group)
 
     def _must_obey(self, machine: SimMachine, verb: CommandVerb, subject: str) -> bool:

@@ -164,7 +164,7 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
         case Blocker.CHANGE_PENDING if _is_removed_group_stopping(machine):
             return True
         case maintenance.DUPLICATE:
-            return is_split or sum(_has_any_resource(one, group) for one in members) > 1
+            return is_split or sum(_may_have_resource(one, group) for one in members) > 1
         case Obstacle.CLAIMING | Obstacle.CATCHING_UP | Obstacle.OWNERSHIP_UNVERIFIED | Obstacle.PROBING_ADDRESS:
             return is_noisy(world) or not all(map(has_working_disk, members))  # these take a few heartbeats
         case Obstacle.TOO_FEW_VOTES | Obstacle.ABSTAINING:  # a node that has started does not vote for a deadtime
@@ -206,7 +206,12 @@ def _is_removed_group_frozen(machine: SimMachine) -> bool:
     return bool(frozen - {group.name for group in machine.config.groups} - set(machine.config.nodes))
 
 
-def _has_any_resource(machine: SimMachine, group: GroupDef) -> bool:
+def _may_have_resource(machine: SimMachine, group: GroupDef) -> bool:
+    """True if a resource of the group runs on the machine, or has died there without its status saying "stopped"."""
+    if group.name in machine.kernel.records and any(
+        machine.find_agent(group.name, resource).has_stale_pid_file for resource in group.resources
+    ):
+        return True
     shared = machine.world.shared_services
     keys = {shared.get(resource.name) for resource in group.resources}
     has_service = any(key[0] == group.name or key in keys for key in machine.kernel.services)
