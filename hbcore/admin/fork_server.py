@@ -31,6 +31,12 @@ RARELY_USED = (
     "asyncio", "concurrent.futures", "subprocess", "xml.etree",
     "hbcore.admin.install.components", "hbcore.drbd.config", "hbcore.drbd.tools", "hbcore.host.process.run",
 )  # fmt: skip
+_FOR_PLANNING = (
+    "hbcore.admin.check.addresses",
+    "hbcore.admin.check.commands",
+    "hbcore.admin.handlers.group",
+    "hbcore.admin.handlers.resource",
+)
 # By the beginning of a call's arguments, the modules that most such calls would import later.
 PRELOADED: Mapping[tuple[str, ...], tuple[str, ...]] = {
     ("hbcore.admin.worker",): (
@@ -44,13 +50,9 @@ PRELOADED: Mapping[tuple[str, ...], tuple[str, ...]] = {
         "hbcore.admin.check.commands",
         "hbcore.api.methods",
     ),
-    ("hbcore.admin.serve",): (
-        *RARELY_USED,
-        "hbcore.admin.check.addresses",
-        "hbcore.admin.check.commands",
-        "hbcore.admin.handlers.group",
-        "hbcore.admin.handlers.resource",
-    ),
+    ("hbcore.admin.serve",): RARELY_USED,
+    ("hbcore.admin.serve", "hbcore", "draft"): _FOR_PLANNING,
+    ("hbcore.admin.serve", "hbcore", "apply"): _FOR_PLANNING,
 }
 
 
@@ -70,8 +72,9 @@ def main() -> NoReturn:
         call = msgspec.msgpack.decode(message, type=HelperCall)
         module_count = len(sys.modules)
         module = importlib.import_module(call.argv[0])
-        for name in (*PRELOADED.get(tuple(call.argv[:1]), ()), *PRELOADED.get(tuple(call.argv[:2]), ())):
-            importlib.import_module(name)
+        for prefix, names in PRELOADED.items():
+            for name in names if tuple(call.argv[: len(prefix)]) == prefix else ():
+                importlib.import_module(name)
         with contextlib.suppress(OSError):  # no process can be created now, so this call fails
             if os.fork() == 0:
                 _run_helper(module.main, call, fd)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 from msgspec.structs import replace
@@ -96,9 +97,11 @@ def _inspect_nodes(
     inspection: InspectServices, nodes: Sequence[str], context: AdminContext, rollout: Rollout
 ) -> dict[str, list[ServiceCopy]]:
     copies = {}
-    if rollout.local_node in nodes:
-        copies[rollout.local_node] = dispatch.run_query(inspection, context)
-    for node, reply in query_peers(rollout, [node for node in rollout.peers if node in nodes], inspection).items():
+    with ThreadPoolExecutor(1) as pool:
+        remote = pool.submit(query_peers, rollout, [node for node in rollout.peers if node in nodes], inspection)
+        if rollout.local_node in nodes:
+            copies[rollout.local_node] = dispatch.run_query(inspection, context)
+    for node, reply in remote.result().items():
         if not isinstance(reply, ControlError):
             copies[node] = reply
         elif node not in rollout.down_nodes:
