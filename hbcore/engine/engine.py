@@ -8,7 +8,7 @@ configuration, stored state and events always produce the same effects, in any p
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from copy import deepcopy
 from itertools import filterfalse
 
@@ -24,7 +24,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.off import relay_departures
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import deferred_commands, planner, postconditions
-from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.operator.overrides import OverrideSet, select_committed
 from hbcore.engine.policy import (
     dependents,
     eligibility,
@@ -117,7 +117,7 @@ class Engine:
         resumed: bool = False,
         version: str = "",
         incarnation: int = 0,
-        records: Iterable[GroupRecord] = (),
+        records: Collection[GroupRecord] = (),
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
 
@@ -181,7 +181,7 @@ class Engine:
             unverified_replicas=stored.unverified_replicas,
             has_compared_homes=stored.has_compared_homes,
         )
-        self.state.overrides.configure(config.groups, config.overrides)
+        self.state.overrides.configure(config.groups, select_committed(config, stored, records))
         event_handlers.on_unreadable_heartbeat(self.state, snapshot.unreadable_ns, now_ns)
         self._restore_groups(stored, records, now_ns, resumed=resumed)
         home.note_state_write(self.state)

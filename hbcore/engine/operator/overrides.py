@@ -7,13 +7,14 @@ the highest version wins and ties are broken by content, so nodes that exchange 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.model.config import GroupDef
+from hbcore.model.config import ClusterConfig, GroupDef
+from hbcore.model.effects import GroupRecord, RecordStage, StoredState
 from hbcore.model.group_identity import resolve_identities
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, is_valid_name
 from hbcore.model.override import (
@@ -240,6 +241,23 @@ class OverrideSet:
             return overrides
         start = batch_number * MAX_OVERRIDES % len(overrides)
         return (overrides + overrides)[start : start + MAX_OVERRIDES]
+
+
+def select_committed(
+    config: ClusterConfig, stored: StoredState, records: Collection[GroupRecord]
+) -> Iterable[Override]:
+    """Return the overrides of a version that a new daemon takes over.
+
+    An undo commits a group's stop or pin with the version, and only the state file says that it has been lifted since.
+    A node that has lost that file must not stop or move what it runs for them. If they still hold, a peer sends them.
+    """
+    if stored.has_compared_homes:
+        return config.overrides
+    identities = resolve_identities(config.groups, (*stored.overrides, *config.overrides))
+    started = (record for record in records if any(one.stage is RecordStage.STARTED for one in record.resources))
+    running = {identities.get(record.definition.name) for record in started}
+    kinds = GROUP_KINDS - {HomeOverride}  # `home` has its own rule
+    return [one for one in config.overrides if one.kind not in kinds or one.subject not in running]
 
 
 def _make_tombstone(override: OverrideBase, now_s: int, by_node: str) -> Tombstone:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
@@ -10,6 +11,7 @@ from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.model.effects import StoredState
 from hbcore.model.events import StateConfirmed
+from hbcore.model.override import StopOverride
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.sim.configs import build_cluster, with_ping_node
@@ -74,3 +76,23 @@ def test_nodes_that_have_all_lost_it_wait_for_an_operator_across_reboots(nodes: 
     sim.node(2).send_event(StateConfirmed())
     sim.run(5)
     assert (list_running(sim), count_lost(sim)) == ([WEB, OTHER_DB], 0)
+
+
+@pytest.mark.parametrize("has_peer", [True, False])
+def test_stop_that_was_committed_and_lifted_does_not_return(has_peer: bool) -> None:
+    sim = MajoritySim(replace(with_ping_node(build_cluster(2)), overrides=(StopOverride(WEB, version=1),)))
+    owner = sim.node(1)
+    assert sim.owners(WEB) == []
+    assert owner.run_command("group-start", "", WEB) == ""
+    sim.run(2)
+    if not has_peer:
+        sim.node(2).power_off()
+        sim.run(2)
+    before = len(sim.world.log)
+
+    owner.kill_daemon()
+    owner.kernel.stored = StoredState(is_lost=True)
+    sim.run(5)
+
+    assert sim.owners(WEB) == ["node1"]
+    assert "group-stopped" not in [entry.code for entry in sim.world.log[before:]]
