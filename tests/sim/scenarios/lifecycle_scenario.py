@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS, MonitorFinding
+from hbcore.engine.membership.off import find_confirmation
 from hbcore.engine.policy import eligibility, moves
 from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
@@ -96,7 +97,7 @@ class ResourceExclusionChecker(MajorityChecker):
     """
 
     in_maintenance: tuple[str, ...] = ()  # the groups whose maintenance has taken effect and has not been turned off
-    rolled_back: frozenset[str] = frozenset()  # the nodes that have not frozen a group since their disk was restored
+    uninformed: frozenset[str] = frozenset()  # the nodes that have yet to freeze a group after a restore or a fence
     unseen_proxies: frozenset[str] = (
         frozenset()
     )  # the nodes with a proxy that the cluster has neither started nor found
@@ -112,16 +113,16 @@ class ResourceExclusionChecker(MajorityChecker):
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         """Also check M1: no node starts or stops the database while its administrator has it in maintenance.
 
-        A node whose disk was restored cannot know of the maintenance until it hears a peer. Until then it may stop the
-        database, but not start it (docs/design/placement.md#maintenance).
+        A node whose disk was restored, or that was fenced when the maintenance began, cannot know of it until it hears
+        a peer. Until then it may stop the database, but not start it (docs/design/placement.md#maintenance).
         """
         super().on_step(machine, engine, effects)
         records = (effect.record for effect in effects if type(effect) is WriteRecord)
         if any(entry.name == PROXY[1] for record in records for entry in record.resources):
             self.unseen_proxies -= {machine.name}
         state = engine.state
-        if machine.name in self.rolled_back and any(group.frozen for group in state.groups.values()):
-            self.rolled_back -= {machine.name}
+        if machine.name in self.uninformed and any(group.frozen for group in state.groups.values()):
+            self.uninformed -= {machine.name}
         for effect in effects:
             if (
                 type(effect) is RunOperation
@@ -130,7 +131,7 @@ class ResourceExclusionChecker(MajorityChecker):
                 and effect.group in self.in_maintenance
                 and not (
                     effect.operation == "stop"
-                    and machine.name in self.rolled_back
+                    and machine.name in self.uninformed
                     and not eligibility.is_held_for_maintenance(state, state.groups[effect.group], machine.now)
                 )
             ):
@@ -418,8 +419,8 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
     def restore() -> None:
         machine.power_off()
         machine.kernel.stored = snapshot
-        scenario.checker.rolled_back |= {machine.name}
-        if len(scenario.checker.rolled_back) == len(scenario.world.machines):
+        scenario.checker.uninformed |= {machine.name}
+        if len(scenario.checker.uninformed) == len(scenario.world.machines):
             scenario.checker.in_maintenance = ()  # no disk may have it anymore (docs/design/placement.md#maintenance)
         machine.boot()
 
@@ -570,6 +571,9 @@ def _maintenance(scenario: LifecycleScenario, rng: RandomStream) -> None:
             _work_by_hand(scenario, rng)
         elif not node and _is_maintenance_in_effect(scenario, console):
             checker.in_maintenance = tuple(group.name for group in console.config.groups)
+            assert console.engine is not None
+            state = console.engine.state
+            checker.uninformed |= {name for name, peer in state.peers.items() if find_confirmation(state, peer)}
             checker.count("maintenance in effect")
         world.schedule(min(rng.duration_ns(50, 1_200), end_ns - world.now), work)
 
