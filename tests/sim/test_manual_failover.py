@@ -350,11 +350,15 @@ def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed
     assert sim.owners(DATABASE) == []
 
 
-def test_node_without_a_network_does_not_fence_the_home_for_a_move() -> None:
+@pytest.mark.parametrize("is_ping_node_down", [False, True])
+def test_node_without_a_network_does_not_fence_the_home_for_a_move(is_ping_node_down: bool) -> None:
     sim = start_on_node2("pair", DATABASE, MANUAL_TAKEOVER)
+    sim.world.network.has_neighbors = True
+    sim.world.network.ping_down = is_ping_node_down
+    sim.run(2)
     sim.world.network.interface_faults[sim.node(1).index, DEVICE] = "silent"
     sim.run(8)
-    assert sim.node(1).run_command("group-move", "node1", DATABASE) == "why-ping-target-lost"
+    assert sim.node(1).run_command("group-move", "node1", DATABASE) == "failover-from-isolated"
     sim.run(3)
     assert sim.owners(DATABASE) == ["node2"]
 

@@ -103,13 +103,19 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
         return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": node})
     if state.is_witness:
         return Refusal("witness-cannot-fence", {"node": state.node_name})
-    # The home may be serving clients, and the group could not start here. No automatic fence happens then either.
-    if not state.uses_majority and state.group_connectivity(group, now_ns) is Connectivity.FAILED:
-        args = {"node": state.node_name, "ping_target": group.environment.ping_target}
-        return Refusal(f"why-{Obstacle.PING_TARGET_LOST}", args)
+    if not state.uses_majority and _may_be_isolated(state, group, now_ns):  # the home may be serving its clients
+        return Refusal("failover-from-isolated", {"node": state.node_name, "peer": node})
     if peer.fence_attempt.started_ns or state.is_being_fenced(node):
         return Refusal("fence-in-progress", {"node": node})
     return None
+
+
+def _may_be_isolated(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the ping target does not answer this node. While its check is suspended, any neighbor stands in."""
+    connectivity = state.group_connectivity(group, now_ns)
+    if connectivity is Connectivity.SUSPENDED:
+        return group.address_probe.neighbour_seen_ns < state.peer.lost_at_ns()
+    return connectivity is Connectivity.FAILED
 
 
 def find_confirmation_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal | None:

@@ -580,6 +580,8 @@ MESSAGES: dict[str, str] = {
     "that it is off, run `hbctl fence confirm {node}`, and repeat this command",
     "failover-home-not-lost": "{node} may be running {group}, and has only just become unreachable or is still in "
     "contact with other nodes. Try again in a few seconds, or on another node",
+    "failover-from-isolated": "{node} cannot reach its ping target, so it may be the isolated node. If {peer} has "
+    "really failed, run `hbctl node fence {peer}` first",
     "needs-standby": "{group} has manual failover, and would stay on {node}. Run `hbctl standby {node}` while it is "
     "serving, or `hbctl group stop {group}`",
     "no-other-node": "cannot move {group} to {other}: {reason}. To stop it: `hbctl group stop {group}`",
