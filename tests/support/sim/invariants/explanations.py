@@ -151,6 +151,8 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return world.now - gap_ns <= machine.config.timing.deadtime_ns
         case Obstacle.PING_TARGET_LOST | Blocker.CUT_OFF:
             return is_noisy(world) or not all(network.can_ping(one.index) for one in members)
+        case Obstacle.ADDRESS_ANSWERS if network.foreign_ip and is_split:
+            return True  # it names only a MAC address, which may be that of a peer that has never been heard
         case Obstacle.ADDRESS_ANSWERS | Obstacle.HOST_ANSWERS | Obstacle.ONE_WAY:
             return is_split and (bool(network.arp_table) or any(peer.powered for peer in machine.peers))
         case Obstacle.FENCING_WITHHELD:
