@@ -236,7 +236,9 @@ class Engine:
         """
         previous = self.state.config
         self.state.config = config
-        self.state.overrides.configure(config.groups, config.overrides)
+        # The others are merged already, or `select_committed` has left them out.
+        added = (override for override in config.overrides if override not in previous.overrides)
+        self.state.overrides.configure(config.groups, added)
         self.state.config_sync.digest = config.digest()
         reconcile.configure_groups(self.state, now_ns)
         fencing.on_config_loaded(self.state, previous, now_ns)
@@ -569,7 +571,9 @@ class Engine:
         if routine:  # limit the rate, since every host on the network receives each probe
             interval_ns = max(interval_ns, cycle_ns)
         if ineligible and (group.exclusive or address_probe.vetoed) and state.peer.state(now_ns) is PeerState.LOST:
-            interval_ns = VETO_INTERVAL_NS  # an operator may cut its power at any moment, and confirm that
+            # An operator may cut its power at any moment, and confirm that. The owner of a non-exclusive group must be
+            # able to tell these probes from those of a node that would take over, or it would stop the group in vain.
+            interval_ns = VETO_INTERVAL_NS if group.exclusive else 2 * VETO_INTERVAL_NS
         if not routine and not peer_suspect:
             interval_ns = lease.lease_ns // 2  # extra evidence for the lease, in case heartbeats are lost
         due_ns = address_probe.round_start_ns + interval_ns

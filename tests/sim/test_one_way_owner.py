@@ -61,3 +61,18 @@ def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(
 
     assert world.active_nodes(group.name) == [standby.index if is_standby_ready else owner.index]
     assert world.checker.violations == []
+
+
+def test_mute_owner_keeps_the_group_if_its_returned_peer_enters_standby() -> None:
+    world, group = start_cluster(2)
+    owner, standby = world.machines
+    standby.request_shutdown()
+    world.run(2)
+    world.network.output_dropped.add(owner.index)
+    standby.boot()
+    world.run(1)
+
+    assert standby.run_command(CommandVerb.STANDBY, standby.name) == ""
+    world.run(30)
+
+    assert world.active_nodes(group.name) == [owner.index]

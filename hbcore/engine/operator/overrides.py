@@ -249,7 +249,7 @@ def select_committed(
     """Return the overrides of a version that a new daemon takes over.
 
     An undo commits a group's stop or pin with the version, and only the state file says that it has been lifted since.
-    A node that has lost that file must not stop or move what it runs for them. If they still hold, a peer sends them.
+    A node that has lost that file must not stop or move what it runs for them. A peer that has them sends them again.
     """
     if stored.has_compared_homes:
         return config.overrides

@@ -174,15 +174,13 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     at the full rate only while it hears this node, has connectivity and can run the group.
 
     If all output is dropped instead, `_is_mute` applies only until the peer restarts, because its new heartbeats are
-    not trusted. Its slower probes do not show that it can run the group, so its last report must. The report of a peer
-    that was shutting down says nothing about that, so only a standby counts against such a peer.
+    not trusted. Its last report must then have said that it was ready, unless it was shutting down.
     """
     if group.exclusive or not _is_cut_off(inputs):
         return False
     if group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns):
         return True
-    peer = state.peer
-    has_returned = peer.report.mode in (NodeMode.LEAVING, NodeMode.BYE) and not state.is_standby(peer.name)
+    has_returned = state.peer.report.mode in (NodeMode.LEAVING, NodeMode.BYE)
     return (inputs.peer_ready or has_returned) and _is_peer_waiting(state, group, now_ns)
 
 
@@ -194,8 +192,8 @@ def _is_cut_off(inputs: DecisionInputs) -> bool:
 def _is_peer_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the lost peer has connectivity, and only this node's replies keep it from taking over.
 
-    Its probes are the evidence: a standby stops sending them within two deadtimes if it has no connectivity. With a
-    delayed failover, it also sends them while it may not take over.
+    Its probes are the evidence: a standby stops sending them within two deadtimes if it has no connectivity, and sends
+    them too rarely if it cannot run the group. With a delayed failover, they do not show that it may take over.
     """
     limit_ns = max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
     return not group.definition.takeover_delay_ns and group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns

@@ -93,6 +93,8 @@ def test_stop_that_was_committed_and_lifted_does_not_return(has_peer: bool) -> N
     owner.kill_daemon()
     owner.kernel.stored = StoredState(is_lost=True)
     sim.run(5)
+    owner.load_config(owner.config)
+    sim.run(2)
 
     assert sim.owners(WEB) == ["node1"]
     assert "group-stopped" not in [entry.code for entry in sim.world.log[before:]]
