@@ -421,7 +421,7 @@ class PacemakerBackend:
             )
             if idle_polls >= IDLE_POLLS_TO_SETTLE and (not failures or elapsed_s >= REACTION_TIME_S):
                 break
-            if idle_polls and not failures and submitted.is_patch and await snapshot.is_controller_idle(self._snapshot):
+            if idle_polls and not failures and submitted.is_patch and await self._is_controller_idle():
                 break  # the DC has confirmed that this is no pause within a transition
         else:
             elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
@@ -437,16 +437,21 @@ class PacemakerBackend:
             await self.refresh(follows_patch=True)
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
+    async def _is_controller_idle(self) -> bool:
+        return await snapshot.fetch_controller_state(self._snapshot) == snapshot.CONTROLLER_IDLE
+
     async def _await_next_poll(self, submitted: SubmittedAction, *, is_first: bool) -> None:
         """Wait for POLL_INTERVAL_S or, soon after a patch, only until the DC has finished its transition.
 
-        Polling the whole state more often would not help, because the polls take the CPU from the transition.
+        Polling the whole state more often would not help, because the polls take the CPU from the transition. Most
+        transitions end within IDLE_INTERVAL_S, so the first poll waits that long while the DC says that it is busy.
         """
         now_s = time.monotonic()
         if submitted.is_patch and now_s - submitted.started_s < FAST_POLL_WINDOW_S:
-            while time.monotonic() < now_s + POLL_INTERVAL_S:
+            state = ""
+            while time.monotonic() < now_s + (IDLE_INTERVAL_S if state and is_first else POLL_INTERVAL_S):
                 await asyncio.sleep(CONTROLLER_POLL_S)
-                if await snapshot.is_controller_idle(self._snapshot):
+                if (state := await snapshot.fetch_controller_state(self._snapshot)) == snapshot.CONTROLLER_IDLE:
                     return
         elif not is_first:
             await asyncio.sleep(POLL_INTERVAL_S)

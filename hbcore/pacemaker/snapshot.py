@@ -26,6 +26,7 @@ LINK_STATE_KEY = re.compile(r"stats\.knet\.node(?P<node>\d+)\.(?P<link>\w+)\.con
 # Each key is one call to Corosync, so only those with these prefixes are read.
 CMAP_PREFIXES = ("nodelist.", "quorum.", "totem.", "runtime.config.totem.token")
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
+CONTROLLER_IDLE = "S_IDLE"
 CONTROLLER_TIMEOUT_S = 0.4  # crmadmin would wait 30 s for a DC that has been lost
 
 
@@ -141,20 +142,21 @@ async def probe_daemons() -> bool:
     return not any(result.exit_code for result in results)
 
 
-async def is_controller_idle(state: PacemakerSnapshot) -> bool:
-    """True if the DC of `state` says that it is neither planning nor executing a transition.
+async def fetch_controller_state(state: PacemakerSnapshot) -> str:
+    """Return the state of the DC of `state`, or "" if it is gone or does not answer in time.
 
-    This costs a tenth of `capture`. A DC that is gone or does not answer in time is not idle.
+    It is CONTROLLER_IDLE if the DC is neither planning nor executing a transition. This costs a tenth of `capture`.
     """
     dc = state.mon.find("summary/current_dc[@name]")
     if dc is None:
-        return False
+        return ""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(CONTROLLER_TIMEOUT_S):
             result = await tools.run("crmadmin", f"--status={dc.get('name')}", "--output-as=xml")
             answer = tools.parse_xml(result.stdout)
-            return answer is not None and answer.find("crmd[@state='S_IDLE']") is not None
-    return False
+            if answer is not None and (controller := answer.find("crmd")) is not None:
+                return controller.get("state", "")
+    return ""
 
 
 async def fetch_link_stats() -> dict[str, str]:
