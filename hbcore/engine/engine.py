@@ -475,16 +475,8 @@ class Engine:
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
             max(group.election.after_seq, group.maintenance_seq) for group in state.groups.values()
         ]
-        # Maintenance, homes and votes for exclusive groups need the disk, so each report repeats a failed write.
-        retry = (
-            state.failed_seq == state.persist_seq > state.durable_seq
-            and any(
-                (state.uses_majority and group.exclusive)
-                or max(group.maintenance_seq, group.home_seq) > state.durable_seq
-                for group in state.groups.values()
-            )
-            and now_ns >= self._next_report_ns()
-        )
+        # The disk counts as unusable until a write succeeds, so each report repeats a failed one.
+        retry = state.failed_seq == state.persist_seq > state.durable_seq and now_ns >= self._next_report_ns()
         if retry or stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
             self._stored = stored
             state.persist_seq += 1

@@ -47,6 +47,7 @@ SEEDS = {
     "a node without a notifier's agent takes over": ("edits", 1752997),
     "a primary's status hangs beyond the repair of its agent": ("edits", 1753380),
     "a stray copy returns before its status has ever said that it is stopped": ("lifecycle", 609813),
+    "a disk recovers after it has failed to store a longer deadtime": ("degraded", 1145074),
 }
 
 

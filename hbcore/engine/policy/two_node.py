@@ -387,7 +387,8 @@ def _refine_row_obstacle(
         case Obstacle.PROBING_ADDRESS:
             # A probe cannot be sent without a carrier, so its result would never come.
             unprobed = Blocker.NO_CARRIER if group.network_lost_ns else row.obstacle
-            return _find_stop_doubt(state, group, inputs, now_ns) or unprobed
+            doubt = _find_startup_doubt(state, group, now_ns) or _find_stop_doubt(state, group, inputs, now_ns)
+            return doubt or unprobed
         case Obstacle.ADDRESS_ANSWERS if inputs.connectivity is Connectivity.FAILED:
             # A node without connectivity stops probing, so the veto outlasts the replies.
             if now_ns - group.address_probe.peer_answered_ns > VETOED_PROBE_GAP_NS:
