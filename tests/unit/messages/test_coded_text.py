@@ -55,8 +55,8 @@ def nest(depth: int) -> MessageRef:
 
 def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as sender:
-        sender.setitem(CATALOG, "alarm-no-heartbeat", "{reason}: nothing from {node} on {link}")
-        sender.setitem(CATALOG, "link-is-down", "dead")
+        sender.setitem(CATALOG._templates, "alarm-no-heartbeat", "{reason}: nothing from {node} on {link}")
+        sender.setitem(CATALOG._templates, "link-is-down", "dead")
         sent = make_message("alarm-no-heartbeat", node="node2", link="eth0", reason=coded("link-is-down"))
     assert sent.text == "dead: nothing from node2 on eth0"
     with i18n.use_language(ZH):
