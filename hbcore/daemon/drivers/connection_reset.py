@@ -217,14 +217,20 @@ class ConnectionResetter:
         self._peer_flows.pop(ip, None)
 
     async def _wait_for_gate(self, device: str, ip: str) -> bool:
-        """Wait until the nftables guard stops blocking the address. Return False on timeout or if it was removed."""
+        """Wait until the address passes traffic. Return False on timeout or if it was removed."""
         started = _now_s()
-        while self._is_silenced(ip):
+        while self._is_blocked(device, ip):
             waited = _now_s() - started
             if waited > GATE_TIMEOUT_S:
                 return False
             await asyncio.sleep(max(MIN_GATE_POLL_S, waited / GATE_POLL_DIVISOR))
         return bool(await self._find_present({ip: device}))
+
+    def _is_blocked(self, device: str, ip: str) -> bool:
+        try:
+            return self._is_silenced(ip) or tcp_tickle.awaits_local_route(ip, device)
+        except OSError:  # the interface is gone
+            return True
 
 
 def _now_s() -> float:

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 
 from hbcore.host.netlink import codec
-from hbcore.host.netlink.rtnetlink import open_socket, pack_ip
+from hbcore.host.netlink.rtnetlink import open_socket, pack_ip, send_requests
 from hbcore.model.tcp_flows import Flow, is_remote_unicast
 
 MAX_SOCKETS = 8192  # per family, about 20 ms of work; further connections are not listed
@@ -34,6 +34,10 @@ _JUMP, _SOURCE = 1, 7  # INET_DIAG_BC_JMP, INET_DIAG_BC_S_COND
 # CLOSE_WAIT (it has finished sending).
 _TCP_STATE_MASK = 1 << 1 | 1 << 4 | 1 << 8 | 1 << 9
 _IPV4_MAPPED_PREFIX = bytes(10) + b"\xff\xff"
+
+_GET_ROUTE, _LOCAL_ROUTE = 26, 2  # RTM_GETROUTE, RTN_LOCAL
+_ROUTE_DESTINATION, _ROUTE_INTERFACE = 1, 4  # RTA_DST, RTA_OIF
+_ROUTE = struct.Struct("=BB5xB4x")  # rtmsg: family, prefix length, ..., type
 
 # ports, sequence, acknowledgment, data offset, flags, window, checksum, urgent pointer
 _TCP_HEADER = struct.Struct(">HHIIBBHHH")
@@ -122,6 +126,26 @@ def _parse_socket(payload: bytes) -> tuple[bytes, Flow]:
         address = address[12:]
         client = client[12:]
     return address, Flow(int.from_bytes(port, "big"), client, int.from_bytes(client_port, "big"))
+
+
+def awaits_local_route(ip: str, device: str) -> bool:
+    """True if the kernel does not deliver packets for this IPv6 address yet.
+
+    Even without duplicate address detection, a work queue adds the local route only after the address (addrconf.c,
+    addrconf_dad_work). Until then, the reply to a neighbor solicitation from that address is lost, and the host can
+    send nothing to that neighbor before it repeats the solicitation a second later.
+
+    Raises:
+        OSError: The kernel could not be asked.
+    """
+    family, address = pack_ip(ip)
+    if family != socket.AF_INET6:
+        return False
+    body = _ROUTE.pack(family, 8 * len(address), 0) + codec.pack_attribute(_ROUTE_DESTINATION, address)
+    body += codec.pack_attribute(_ROUTE_INTERFACE, struct.pack("=I", socket.if_nametoindex(device)))
+    with closing(open_socket(REPLY_TIMEOUT_S)) as sock:
+        ((code, reply),) = send_requests(sock, [(_GET_ROUTE, 0, body)])
+    return bool(code) or _ROUTE.unpack_from(reply)[2] != _LOCAL_ROUTE
 
 
 def send_tickles(ip: str, flows: Iterable[Flow], device: str = "") -> int:
