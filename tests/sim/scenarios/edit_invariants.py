@@ -74,6 +74,10 @@ class EditChecker(MajorityChecker):
         services = set(self.world.shared_services.values())
         for machine in self.world.machines:
             running = machine.kernel.services - self.history.list_abandoned(machine)
+            # A non-exclusive group tolerates a failed stop if the status then says "stopped".
+            failed = {name for _, name in self.history.nodes[machine].failed_stops}
+            failed -= {entry.name for record in machine.kernel.records.values() for entry in record.resources}
+            running -= {key for key in machine.kernel.closed_services if key[1] in failed}
             if obsolete := sorted({name for _, name in running & services} - defined):
                 self._record_violation("C4", "", f"a change was admitted while {machine.name} runs {obsolete}")
 
