@@ -48,6 +48,7 @@ SEEDS = {
     "a primary's status hangs beyond the repair of its agent": ("edits", 1753380),
     "a stray copy returns before its status has ever said that it is stopped": ("lifecycle", 609813),
     "a disk recovers after it has failed to store a longer deadtime": ("degraded", 1145074),
+    "all nodes boot while their last heartbeats are in flight": ("edits", 1756787),
 }
 
 

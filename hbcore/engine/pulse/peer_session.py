@@ -240,10 +240,11 @@ class PeerSession(Struct):
         return HeartbeatClass.REPLAYED
 
     def _add_candidate(self, header: HeartbeatHeader, at_ns: int) -> None:
-        self.candidates.pop(header.incarnation_key, None)
+        # A known candidate keeps its turn. If each of its heartbeats sent it to the back, a dead one would get every
+        # echo, and two nodes that have both heard a dead one would never make contact.
         self.candidates[header.incarnation_key] = PeerIncarnation(header.nonce, header.seq, at_ns)
-        while len(self.candidates) > MAX_CANDIDATES:
-            self.candidates.popitem(last=False)
+        if len(self.candidates) > MAX_CANDIDATES:
+            del self.candidates[min(self.candidates, key=lambda key: self.candidates[key].last_heard_ns)]
 
     def _proves_rollback(self, header: HeartbeatHeader, echo_ns: int) -> bool:
         """True if a heartbeat that looks like a replay is genuine, because the peer was restored from a snapshot.

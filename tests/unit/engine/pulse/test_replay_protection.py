@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import SendHeartbeat
-from hbcore.engine.pulse.peer_session import HeartbeatClass
+from hbcore.engine.pulse.peer_session import HeartbeatClass, PeerSession
 from hbcore.links.codec.envelope import encode
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.effects import PublishReport
@@ -114,6 +114,22 @@ def test_rebooted_node_is_accepted_while_its_old_heartbeats_are_replayed() -> No
         pair.run(STEP_NS)
         pair.hearts[0].receive_heartbeat("eth0", pair.now_ns, replayed)
     assert pair.gap_ns <= TIMING.keepalive_ns + STEP_NS, "replays must have no effect once the peer is accepted"
+
+
+def test_running_incarnation_is_echoed_in_turn_with_a_dead_one() -> None:
+    def build(incarnation: int, seq: int) -> Heartbeat:
+        return Heartbeat(HeartbeatHeader(CLUSTER, 1, incarnation, 0, seq, incarnation), NodeReport())
+
+    session = PeerSession(TIMING)
+    session.receive_unproven(build(100, 5), SECOND)
+    nonces = []
+    for seq in range(1, 5):
+        now_ns = SECOND + seq * TIMING.keepalive_ns
+        session.receive_unproven(build(200, seq), now_ns)
+        echo = session.build_echo(1, now_ns, seq)
+        assert echo is not None
+        nonces.append(echo.nonce)
+    assert nonces == [100, 200, 100, 200]
 
 
 def test_replay_flood_does_not_prevent_contact_after_a_reboot() -> None:
