@@ -207,7 +207,20 @@ def counters_change_on_accept_and_close() -> None:
     assert tcp_tickle.read_tcp_counters() != after and client_sock
 
 
+def ipv6_address_awaits_its_local_route() -> None:
+    ip("link", "add", "eth0", "up", "type", "veth", "peer", "name", "eth1")
+    ip("link", "set", "eth1", "up")
+    assert not tcp_tickle.awaits_local_route(SERVER4, "eth0")
+    for address in (SERVER6, "fe80::100"):
+        assert tcp_tickle.awaits_local_route(address, "eth0")
+        ip("addr", "add", f"{address}/64", "dev", "eth0", "nodad")
+        until(lambda: not tcp_tickle.awaits_local_route(address, "eth0"))  # noqa: B023
+        ip("-6", "route", "del", "local", address, "dev", "eth0", "table", "local")
+        assert tcp_tickle.awaits_local_route(address, "eth0")
+
+
 CASES = [
+    ipv6_address_awaits_its_local_route,
     counters_change_on_accept_and_close,
     connections_are_found_by_address,
     socket_limit_applies_to_each_family,
