@@ -76,10 +76,10 @@ def estimate_losses(
     if not dependents:
         return {}
     requested = state.pinned_node(group.name) if state.is_move_pending(group) else ""
-    if any(_cannot_follow(state, other) for other in dependents):
-        # Any automatic move would leave that group behind.
-        allowed = (location, requested) if location else group.definition.prefer
-        return {node: DependentLoss(0 if node in allowed else 1, 0) for node in group.definition.prefer}
+    if location and any(_cannot_follow(state, other) for other in dependents):
+        # Any automatic move would leave that group behind. A takeover is no such move: if it ignored the failures, the
+        # groups would return to a node that was fenced for them, and two nodes would be fenced in turn forever.
+        return {node: DependentLoss(0 if node in (location, requested) else 1, 0) for node in group.definition.prefer}
     losses = {}
     for node in group.definition.prefer:
         may_retry = node in (location, requested)
