@@ -480,11 +480,9 @@ class EditScenario:
             return  # an alarm is calling for an operator
         if world.swarm.limits_groups and any(node.machine.omitted_groups for node in self.nodes):
             return  # likewise, for a change that was interrupted between its two versions
-        if not any(
-            node.head.ref == newest.ref and node.is_valid(newest.files)
-            for node in self.servers
-            if node.machine is not victim
-        ):
+        current = (node for node in self.servers if node.head.ref == newest.ref and node.is_valid(newest.files))
+        survivors = {node.machine.name for node in current} - {victim.name}
+        if any(survivors.isdisjoint(group.prefer) for group in newest.config.groups):
             return
         self._clean_up_blocked_groups()  # likewise
         victim.can_boot = False
