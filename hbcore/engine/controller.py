@@ -258,6 +258,8 @@ def _find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> st
             is_start_unacknowledged(state, group, node, now_ns) for node in servers
         ):
             return Blocker.UNPROBED  # see `on_stop_lifted`
+    elif group.phase in UNSTARTED_PHASES and exclusion.may_be_held_by_old_group(state, group, now_ns):
+        return Blocker.UNPROBED
     if group.phase in UNSTARTED_PHASES and not group.is_applied:
         return Blocker.CHANGE_PENDING
     return ""

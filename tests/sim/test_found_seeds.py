@@ -49,6 +49,8 @@ SEEDS = {
     "a stray copy returns before its status has ever said that it is stopped": ("lifecycle", 609813),
     "a disk recovers after it has failed to store a longer deadtime": ("degraded", 1145074),
     "all nodes boot while their last heartbeats are in flight": ("edits", 1756787),
+    "a local change gives a running service to a non-exclusive group": ("edits", 1757508),
+    "a dependent neither starts nor stops on any of three servers": ("lasting", 2368484),
 }
 
 

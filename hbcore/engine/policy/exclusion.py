@@ -63,6 +63,20 @@ def _is_unprobed(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
     return peer.state(now_ns) in REACHABLE_STATES or not group.is_located
 
 
+def may_be_held_by_old_group(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a live peer has yet to probe the group, and still runs what a change has made obsolete.
+
+    A node that was changed while hbcored was stopped may run the group's resources in their former group. That may be
+    exclusive, so even a non-exclusive group waits.
+    """
+    return any(
+        entry.digest == NOT_APPLIED and entry.state in ACTIVE_STATES
+        for name, report in state.reports.live(group, now_ns).items()
+        if report.state is GroupRunState.UNKNOWN
+        for entry in state.peers[name].report.groups
+    )
+
+
 def is_idle_and_outdated(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if a live peer runs nothing and will start nothing, so that the group need not wait for its probe.
 
