@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import gc
 import json
 import os
@@ -328,10 +329,10 @@ async def test_client_cannot_block_the_server_with_a_lingering_socket(
                 client.sendmsg(
                     [b"\n"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", lingering.fileno()))], flags
                 )
-            except OSError:
+            except OSError as error:  # without CONFIG_AF_UNIX_OOB, the kernel itself prevents this
+                assert (flags, error.errno) == (socket.MSG_OOB, errno.EOPNOTSUPP)
                 sink.close()
-                await api_server.close()
-                pytest.skip("this kernel has no out-of-band data on Unix sockets")
+                is_accepted = False
         if is_accepted:
             async with asyncio.timeout(linger_s / 2):
                 with contextlib.suppress(ConnectionResetError):  # the server closes its socket with unread data
