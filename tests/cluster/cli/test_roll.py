@@ -93,6 +93,7 @@ def get_advice(c: DatabaseCluster, node: str) -> dict[str, str]:
     return {incident.cause.code: incident.action.command for incident in incidents}
 
 
+@pytest.mark.slow
 def test_idle_nodes_go_first_and_the_group_moves_twice(c: DatabaseCluster) -> None:
     assert c.hbctl("node1", "standby", "node3").code == 0
     starts = len(c.starts())

@@ -160,7 +160,7 @@ def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: 
     assert max(delays) <= 5
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_renamed_cluster_keeps_running_and_is_named_in_status_and_alerts(told: tuple[Cluster, Path]) -> None:
     pair, inbox = told
 

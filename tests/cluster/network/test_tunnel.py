@@ -122,6 +122,7 @@ def test_blocked_tunnel_is_a_warning_on_every_node_until_it_works_again(rule: st
         until(lambda: c.hbctl("node1", "health").code == 0, 60, 3.0)
 
 
+@pytest.mark.slow
 def test_fifty_tuis_on_one_node_see_the_peer_and_no_number_of_them_blocks_a_change() -> None:
     async def change(note: str) -> None:
         for node in HOST:
