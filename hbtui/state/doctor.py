@@ -6,6 +6,7 @@ hbcored is down is the one that most needs examining, and because Pacemaker has 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import Callable
 from typing import TypeVar, cast
@@ -30,6 +31,7 @@ from hbcore.api.schema.status import NodeStatus
 from hbtui.state.model import TOOL_NAME, AppModel
 
 T = TypeVar("T")
+CONNECT_WAIT_S, CONNECT_POLL_S = 5.0, 0.1
 
 
 class _NodeQuerier:
@@ -63,7 +65,7 @@ async def examine_cluster(model: AppModel, on_examined: Callable[[str], object])
 
         async def examine(node: NodeStatus) -> ExaminedNode:
             try:
-                client = first_client if node.name == displayed.node else _find_client(model, node.name)
+                client = first_client if node.name == displayed.node else await _await_client(model, node)
                 if client is None:
                     route = _find_ssh_route(model, node)
                     client = await stack.enter_async_context(connect(route, tool=TOOL_NAME, direct=True))
@@ -76,6 +78,20 @@ async def examine_cluster(model: AppModel, on_examined: Callable[[str], object])
         if isinstance(first, ControlError):
             raise first
         return await diagnose_cluster(first, peers)
+
+
+async def _await_client(model: AppModel, node: NodeStatus) -> ApiClient | None:
+    """Like `_find_client`, but give a node that is in contact time to answer, as just after the start of the TUI.
+
+    SSH may be filtered between the nodes. The examination would then end half a minute later, without that node.
+    """
+    sources = model.store.sources.values()
+    for _ in range(round(CONNECT_WAIT_S / CONNECT_POLL_S) if node.contact == "two-way" else 0):
+        is_expected = any(source.node == node.name and source.phase != "lost" for source in sources)
+        if not is_expected or _find_client(model, node.name):
+            break
+        await asyncio.sleep(CONNECT_POLL_S)
+    return _find_client(model, node.name)
 
 
 def _find_client(model: AppModel, node: str) -> ApiClient | None:

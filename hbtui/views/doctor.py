@@ -11,7 +11,6 @@ from hbcore.api.client.public import Diagnosis, DoctorFinding
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 from hbtui.views.detail import Lines, labeled_line
-from hbtui.views.formatting import format_groups
 from hbtui.views.glyphs import GlyphName, Glyphs
 from hbtui.views.rows import Cell, Column, Row, cell
 
@@ -38,7 +37,8 @@ def render_summary(diagnosis: Diagnosis, at: float, glyphs: Glyphs) -> Cell:
 def render_progress(pending: list[str], glyphs: Glyphs) -> Cell:
     """Return which nodes have yet to answer. Once all have, they are being compared."""
     code = "tui-doctor-examining" if pending else "tui-doctor-comparing"
-    return cell(f"{glyphs.busy} {format_message(code, nodes=format_groups(pending, MAX_LISTED_NODES))}", "busy")
+    nodes = format_message("tui-nodes", count=len(pending)) if len(pending) > MAX_LISTED_NODES else ", ".join(pending)
+    return cell(f"{glyphs.busy} {format_message(code, nodes=nodes)}", "busy")
 
 
 def build_columns(rows: list[Row]) -> tuple[Column, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -9,8 +10,9 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
-from hbtui.state.doctor import _find_ssh_route
+from hbtui.state.doctor import _await_client, _find_ssh_route
 from hbtui.state.model import AppModel
+from hbtui.views.doctor import render_progress
 from screens.pages.report import ReportPage
 from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, healthy_status
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
@@ -92,3 +94,20 @@ def test_node_without_a_connection_is_reached_as_the_user_reaches_the_others(
             _find_ssh_route(model, status.nodes[1])
     else:
         assert str(_find_ssh_route(model, status.nodes[1])) == expected
+
+
+async def test_node_in_contact_is_awaited_while_its_connection_is_made(monkeypatch: pytest.MonkeyPatch) -> None:
+    model, status, client = AppModel(), healthy_status(), object()
+    source = model.store.add_source("peer")
+    source.node = NODE2
+    monkeypatch.setattr(model, "find_client", lambda target: client)
+    waiting = asyncio.create_task(_await_client(model, status.nodes[1]))
+    await asyncio.sleep(0)
+    assert not waiting.done()
+    source.phase, source.received_at = "live", model.clock()
+    assert await waiting is client
+
+
+def test_progress_counts_nodes() -> None:
+    ((text, _),) = render_progress([f"node{number}" for number in range(9)], AppModel().glyphs)
+    assert text.endswith("examining 9 nodes")
