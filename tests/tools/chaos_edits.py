@@ -24,9 +24,10 @@ from msgspec.structs import replace
 from tests.support.cluster.database import DatabaseCluster
 from tests.support.cluster.harness import VIP, LabError
 from tests.support.cluster.ledger import SERVICE_SCRIPT, find_overlaps
-from tests.support.cluster.queries import write_file
+from tests.support.cluster.queries import start_hbcored, write_file
 
 STEPS_PER_ROUND = 5
+RESTART_DELAY_S = 2  # until then, a successor has noticed the crash and exited
 CONVERGENCE_LIMIT_S = 120
 ADDRESSES = tuple(f"192.168.100.{host}" for host in range(100, 104))
 ALIAS = "192.168.100.104"  # a second address, which a group lists among its services
@@ -445,6 +446,15 @@ class EditRound:
         with suppress(LabError):  # the process is just being replaced
             faults[name]()
             self.history.append(f"{name}_during_edit {node}")
+            if name == "pulse_crash":
+                self._restart_like_systemd(node)
+
+    def _restart_like_systemd(self, node: str) -> None:
+        """Start hbcored if pulse was killed in a hot restart after its daemon had exited. The lab has no systemd."""
+        time.sleep(RESTART_DELAY_S)
+        if not self._cluster.pids(node, "pulse") and not self._cluster.pids(node, "daemon"):
+            self.history.append(f"restarted_by_init {node}")
+            start_hbcored(self._cluster, node)
 
     def _run_command(self, node: str, *words: str) -> bool:
         try:
