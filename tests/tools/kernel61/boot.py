@@ -12,6 +12,7 @@ import os
 import re
 import stat
 import subprocess
+import sys
 import sysconfig
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
@@ -21,7 +22,8 @@ from tests.support.paths import ROOT
 
 CACHE = ROOT / "build/kernel61"
 PACKAGE = "linux-image-cloud-amd64"
-PYTHON = "/usr/bin/python3"
+INIT_PYTHON = "/usr/bin/python3"  # another build may need /proc to find its libraries
+PYTHON = os.path.realpath(sys.executable)  # the compiled modules of the virtual environment fit no other
 SITE_PACKAGES = os.path.realpath(sysconfig.get_path("platlib"))  # the guest needs msgspec from the virtual environment
 MODULES = ("nf_tables", "veth", "bridge", "nft_nat", "nft_chain_nat")
 TIMEOUT_S = 400
@@ -69,27 +71,28 @@ def resolve_modules(tree: Path, wanted: Iterable[str]) -> list[Path]:
     return list(load_order.values())
 
 
-def list_python_files(module: str) -> set[str]:
-    """Return the interpreter, the third-party and standard files that `module` imports, and their shared libraries."""
-    command = [PYTHON, "-c", f"import {_BASE_IMPORTS}, {module}\n{_PRINT_MODULE_FILES}"]
+def list_python_files(python: str, modules: str) -> set[str]:
+    """Return the interpreter, the third-party and standard files that `modules` import, and their shared libraries."""
+    command = [python, "-c", f"import {_BASE_IMPORTS}, {modules}\n{_PRINT_MODULE_FILES}"]
     env = {**os.environ, "PYTHONPATH": SITE_PACKAGES}
     loaded = subprocess.run(command, check=True, capture_output=True, text=True, cwd=ROOT, env=env).stdout.splitlines()
     files = {os.path.realpath(name) for name in loaded if not name.startswith((f"{ROOT}/hbcore/", f"{ROOT}/tests/"))}
-    return files | {PYTHON} | list_libraries({PYTHON} | {name for name in files if name.endswith(".so")})
+    return files | {python} | list_libraries({python} | {name for name in files if name.endswith(".so")})
 
 
 def list_libraries(programs: Collection[str]) -> set[str]:
     if not programs:
         return set()
     output = subprocess.run(["ldd", *programs], check=True, capture_output=True, text=True).stdout
-    return set(re.findall(r"(/\S+) \(0x", output))
+    return set(map(os.path.normpath, re.findall(r"(/\S+) \(0x", output)))
 
 
 def build_initramfs(tree: Path, arguments: Iterable[str], programs: Collection[str]) -> bytes:
     """Return the guest's initramfs as a gzipped cpio archive in "newc" format."""
     module_paths = resolve_modules(tree, MODULES)
     files = {"init": (ROOT / "tests/tools/kernel61/init.py", 0o755)}
-    host_files = list_python_files("tests.tools.kernel61.suite") | set(programs) | list_libraries(programs)
+    host_files = list_python_files(PYTHON, "tests.tools.kernel61.suite") | set(programs) | list_libraries(programs)
+    host_files |= list_python_files(INIT_PYTHON, "__future__, traceback")
     for name in host_files:
         files[name.lstrip("/")] = (Path(name), 0o755)
     for path in (*ROOT.glob("hbcore/**/*.py"), *ROOT.glob("tests/**/*.py")):
@@ -98,7 +101,7 @@ def build_initramfs(tree: Path, arguments: Iterable[str], programs: Collection[s
         files[f"lib/{path.name}"] = (path, 0o644)
     contents = {name: (path.read_bytes(), stat.S_IFREG | mode) for name, (path, mode) in files.items()}
     contents["modules"] = "".join(f"/lib/{path.name}\n" for path in module_paths).encode(), stat.S_IFREG | 0o644
-    contents["arguments"] = "\n".join(arguments).encode(), stat.S_IFREG | 0o644
+    contents["arguments"] = "\n".join([PYTHON, *arguments]).encode(), stat.S_IFREG | 0o644
     contents["pythonpath"] = f"/hbtui:{SITE_PACKAGES}".encode(), stat.S_IFREG | 0o644
     directories = {str(parent) for name in contents for parent in Path(name).parents} - {"."}
     for name in sorted(directories | {"proc", "sys", "tmp", "dev"}):

@@ -9,7 +9,6 @@ from __future__ import annotations
 import ctypes
 import os
 import subprocess
-import sys
 import time
 import traceback
 
@@ -35,7 +34,7 @@ def main() -> int:
     with open("/pythonpath", encoding="utf-8") as file:
         pythonpath = file.read()
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": pythonpath, "PYTHONDONTWRITEBYTECODE": "1"}
-    return subprocess.run([sys.executable, *arguments], check=False, cwd="/hbtui", env=environment).returncode
+    return subprocess.run(arguments, check=False, cwd="/hbtui", env=environment).returncode
 
 
 if __name__ == "__main__":
