@@ -17,12 +17,14 @@ MAX_LISTED_NODES = 3
 OWN_ACTION_KINDS = ("start", "stop", "move")
 
 
+def format_nodes(nodes: Sequence[str]) -> str:
+    """Return the names of the nodes, or their number if there are many."""
+    return ", ".join(nodes) if len(nodes) <= MAX_LISTED_NODES else format_message("tui-nodes", count=len(nodes))
+
+
 def add_reporters(text: str, nodes: Sequence[str]) -> str:
     """Return the text followed by "(reported by node2, node3)", or by the number of nodes if there are many."""
-    names = (
-        ", ".join(sorted(nodes)) if len(nodes) <= MAX_LISTED_NODES else format_message("tui-nodes", count=len(nodes))
-    )
-    return format_message("tui-reported-by", text=text, nodes=names)
+    return format_message("tui-reported-by", text=text, nodes=format_nodes(sorted(nodes)))
 
 
 def merge_events(events: Sequence[ClusterEvent]) -> list[ClusterEvent]:

@@ -10,12 +10,12 @@ from rich.cells import cell_len
 from hbcore.api.client.public import Diagnosis, DoctorFinding
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
+from hbtui.data.merged_events import format_nodes
 from hbtui.views.detail import Lines, labeled_line
 from hbtui.views.glyphs import GlyphName, Glyphs
 from hbtui.views.rows import Cell, Column, Row, cell
 
 MAX_NODE_WIDTH = 24
-MAX_LISTED_NODES = 3
 _STYLES: Mapping[str, tuple[GlyphName, str]] = {
     "error": ("bad", "bad"),
     "warning": ("warn", "warn"),
@@ -37,8 +37,7 @@ def render_summary(diagnosis: Diagnosis, at: float, glyphs: Glyphs) -> Cell:
 def render_progress(pending: list[str], glyphs: Glyphs) -> Cell:
     """Return which nodes have yet to answer. Once all have, they are being compared."""
     code = "tui-doctor-examining" if pending else "tui-doctor-comparing"
-    nodes = format_message("tui-nodes", count=len(pending)) if len(pending) > MAX_LISTED_NODES else ", ".join(pending)
-    return cell(f"{glyphs.busy} {format_message(code, nodes=nodes)}", "busy")
+    return cell(f"{glyphs.busy} {format_message(code, nodes=format_nodes(pending))}", "busy")
 
 
 def build_columns(rows: list[Row]) -> tuple[Column, ...]:
