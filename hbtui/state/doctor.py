@@ -81,9 +81,10 @@ async def examine_cluster(model: AppModel, on_examined: Callable[[str], object])
 
 
 async def _await_client(model: AppModel, node: NodeStatus) -> ApiClient | None:
-    """Like `_find_client`, but give a node that is in contact time to answer, as just after the start of the TUI.
+    """Return a connection to the node. If the node is in contact and the TUI is still connecting, wait for that.
 
-    SSH may be filtered between the nodes. The examination would then end half a minute later, without that node.
+    Without a connection the caller falls back to SSH between the nodes. If a firewall drops that traffic, the attempt
+    fails only after 30 seconds, and the node is not examined.
     """
     sources = model.store.sources.values()
     for _ in range(round(CONNECT_WAIT_S / CONNECT_POLL_S) if node.contact == "two-way" else 0):

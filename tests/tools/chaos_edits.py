@@ -27,7 +27,7 @@ from tests.support.cluster.ledger import SERVICE_SCRIPT, find_overlaps
 from tests.support.cluster.queries import start_hbcored, write_file
 
 STEPS_PER_ROUND = 5
-RESTART_DELAY_S = 2  # until then, a successor has noticed the crash and exited
+RESTART_DELAY_S = 2  # time for the new daemon of a hot restart to detect the crash of pulse and exit
 CONVERGENCE_LIMIT_S = 120
 ADDRESSES = tuple(f"192.168.100.{host}" for host in range(100, 104))
 ALIAS = "192.168.100.104"  # a second address, which a group lists among its services
@@ -450,7 +450,10 @@ class EditRound:
                 self._restart_like_systemd(node)
 
     def _restart_like_systemd(self, node: str) -> None:
-        """Start hbcored if pulse was killed in a hot restart after its daemon had exited. The lab has no systemd."""
+        """Start hbcored if none of its processes is running, as `Restart=always` does on an installed node.
+
+        This is necessary if pulse is killed during a hot restart, after the old daemon has exited.
+        """
         time.sleep(RESTART_DELAY_S)
         if not self._cluster.pids(node, "pulse") and not self._cluster.pids(node, "daemon"):
             self.history.append(f"restarted_by_init {node}")

@@ -83,7 +83,7 @@ count by any amount. Of the idle figures, those of the active node are compared.
 
 {failover}
 
-At equal heartbeat rates, hbtui's virtual IP failover takes {equal_rates}.
+With the same heartbeat interval, virtual IP failover takes {equal_rates}.
 
 - **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
   The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
@@ -121,9 +121,9 @@ Times are milliseconds, the median of at least {interface_runs} runs. A change l
 for a minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip of
 {round_trip_ms:g} ms.
 
-The three nodes run the demo. The nine have 50 groups, 500 addresses, 30 days of history and `profile: vm`. All nodes
-share the machine's cores. Pacemaker has three nodes, without hbtui's service. Its own tools are `crm`, `crm_verify` and
-`crm_resource`.
+The three-node cluster runs the demo. The nine-node cluster has 50 groups, 500 addresses, 30 days of history and
+`profile: vm`. All nodes share the machine's cores. The Pacemaker cluster has three nodes and does not run hbtui's
+service. Its own tools are `crm`, `crm_verify` and `crm_resource`.
 
 {targets}
 

@@ -22,8 +22,10 @@ from tests.support.paths import ROOT
 
 CACHE = ROOT / "build/kernel61"
 PACKAGE = "linux-image-cloud-amd64"
-INIT_PYTHON = "/usr/bin/python3"  # another build may need /proc to find its libraries
-PYTHON = os.path.realpath(sys.executable)  # the compiled modules of the virtual environment fit no other
+# Init starts before /proc is mounted. A relocatable interpreter may need /proc to locate its libraries.
+INIT_PYTHON = "/usr/bin/python3"
+# The tests import extension modules, which require the Python version of the virtual environment.
+PYTHON = os.path.realpath(sys.executable)
 SITE_PACKAGES = os.path.realpath(sysconfig.get_path("platlib"))  # the guest needs msgspec from the virtual environment
 MODULES = ("nf_tables", "veth", "bridge", "nft_nat", "nft_chain_nat")
 TIMEOUT_S = 400
