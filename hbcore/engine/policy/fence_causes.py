@@ -236,6 +236,8 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         claimed_ns = now_ns - group.election.since_ns if group.election.vote == state.node_name else 0
         if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name in group.definition.prefer:
             suspects.add(peer.name)
+        if _holds_needed_votes(state, peer, group, now_ns):
+            suspects.add(peer.name)
         return peer.name in suspects and all(
             state.peers[node].left or (state.can_fence(node, group) and state.peers[node].unreachable_since_ns)
             for node in suspects
@@ -245,6 +247,17 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
     is_deaf = report is not None and report.connectivity is not Connectivity.OK
     return is_deaf and has_stable_connectivity(decision_inputs(state, group, now_ns))
+
+
+def _holds_needed_votes(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if no majority can form until live nodes have withdrawn their votes from the peer.
+
+    They need a proof for that, and a witness does not fence. This node's own knowledge is not enough: it may have
+    withdrawn its vote after a shutdown that they have missed, and have restarted before it could relay that.
+    """
+    votes = [report.vote for report in state.reports.live(group, now_ns).values()]
+    bound = votes.count(state.encode_vote(peer.name))
+    return bound > 0 and 1 + len(votes) - bound < state.majority
 
 
 def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -13,7 +13,8 @@ from hbcore.engine.policy.admission import DEPARTURE_IN_DOUBT, find_refusal
 from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
 from hbcore.model.override import OffOverride
 from hbcore.model.timing import PROFILES
-from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running
+from tests.support.engine.majority import DB, MajoritySim, boot, database_config, nodes_running
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, with_fence_devices, with_takeover_delay
 
 THREE, WITH_WITNESS = (
@@ -24,9 +25,9 @@ MAIL = GroupDef("mail", ("node1", "node3"), (Resource("mail", "script", "mail"),
 FENCING_DUE_S = THREE.timing.initdead_ns / SECOND + 20  # after a boot; includes the grace period
 
 
-def leave(sim: MajoritySim, number: int) -> None:
+def leave(sim: MajoritySim, number: int, wait_s: float = 3) -> None:
     sim.node(number).request_shutdown()
-    sim.run(3)
+    sim.run(wait_s)
 
 
 def reboot(sim: MajoritySim, number: int) -> None:
@@ -182,3 +183,16 @@ def test_relayed_departure_does_not_end_a_vote_for_a_later_incarnation(reboots: 
     engine = sim.node(3).engine
     assert engine is not None and engine.state.overrides.get(OffOverride, "node1")
     assert nodes_running(sim) == ["node1"]
+
+
+def test_owner_is_fenced_if_the_only_node_that_heard_its_departure_has_restarted() -> None:
+    """The witness needs a proof to withdraw its vote, and only the server can obtain one."""
+    sim = MajoritySim(WITH_WITNESS)
+    sim.run(10)
+    sim.world.network.heartbeats_cut |= {(DEVICE, 0, 2)}
+    sim.node(2).agents[DB] = AgentBehavior(status_ns=4 * SECOND)  # so it has quorum again when its probe ends
+    leave(sim, 1, wait_s=0.5)  # too short for a relay
+    sim.node(2).kill_pulse()
+    sim.run(FENCING_DUE_S)
+    assert nodes_running(sim) == ["node2"]
+    assert sim.checker.counts["fenced"] == 1
