@@ -51,6 +51,8 @@ SEEDS = {
     "all nodes boot while their last heartbeats are in flight": ("edits", 1756787),
     "a local change gives a running service to a non-exclusive group": ("edits", 1757508),
     "a dependent neither starts nor stops on any of three servers": ("lasting", 2368484),
+    "only the witness still votes for an owner that has left": ("degraded", 1145958),
+    "a stopped group is passed toward a rival whose failback is damped": ("limited", 381941),
 }
 
 

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import FenceDevice
+from hbcore.model.config import SECOND, FenceDevice, GroupDef
 from hbcore.model.events import Actor, CommandReceived
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
 
@@ -51,6 +52,29 @@ def test_forecast_and_risks_agree_with_the_engine_on_fencing(has_device: tuple[b
 
 @pytest.mark.parametrize(("nodes", "exclusive"), [(2, False), (3, True)])
 def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exclusive: bool) -> None:
+    case, rival, group = _damp_failback_of_rival(nodes, exclusive)
+    first, second = case.world.config.resource_nodes
+    assert case.settle() == {group.name: 1}
+    assert case.locate() == {rival.name: second, group.name: first}
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_group_does_not_fail_back_while_its_rival_restarts_there(nodes: int) -> None:
+    case, rival, group = _damp_failback_of_rival(nodes, exclusive=False)
+    case.settle()
+    case.world.run(30)
+    locations, owner = case.locate(), case.world.machines[1]
+    service = (rival.name, rival.resources[-1].name)
+    owner.agents[service] = AgentBehavior(start_ns=5 * SECOND)
+    owner.kernel.services.discard(service)
+    logged = len(case.world.log)
+    case.world.run(40)
+    codes = [entry.code for entry in case.world.log[logged:]]
+    assert "resource-failed" in codes and "moving" not in codes
+    assert case.locate() == locations
+
+
+def _damp_failback_of_rival(nodes: int, exclusive: bool) -> tuple[PlacementCase, GroupDef, GroupDef]:
     """Only the owner knows that the rival's failback is damped, so each server takes the other for the target."""
     config = build_cluster(nodes, 2, nodes - 2)
     first, second = config.resource_nodes
@@ -63,5 +87,4 @@ def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exc
     get_engine(owner).state.groups[rival.name].failback.hold()
     plan = get_engine(owner).plan(owner.now, Command(CommandVerb.ONLINE, first))
     owner.send_event(CommandReceived(99, plan, Actor(0)))
-    assert case.settle() == {group.name: 1}
-    assert case.locate() == {rival.name: second, group.name: first}
+    return case, rival, group

@@ -161,11 +161,15 @@ def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bo
     """True if `node` runs a group to which this one has to give way.
 
     For another node, only the constraints of the dependents that run here count. The others may be stopped for good.
+    A rival that is starting or recovering there counts too, or each of its restarts would begin a failback.
     """
+    rivals = state.constraint_index.gives_way_to.get(group.name, ())
+    if node == state.node_name:
+        return any(state.running_node(other, now_ns) == node for _, other in rivals)
     return any(
-        state.running_node(other, now_ns) == node
-        for member, other in state.constraint_index.gives_way_to.get(group.name, ())
-        if node == state.node_name or member == group.name or state.running_node(member, now_ns) == state.node_name
+        target_placement.find_active_node(state, state.groups[other], now_ns) == node
+        for member, other in rivals
+        if member == group.name or state.running_node(member, now_ns) == state.node_name
     )
 
 
@@ -198,6 +202,9 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
         reason = Blocker.APART
     else:  # a local blocker will say why it has to leave
         return Placement(state.node_name, "")
+    is_joining_rival = reason == "failback" and _is_occupied(state, group, target, now_ns)
+    if is_joining_rival and not _is_occupied(state, group, state.node_name, now_ns):
+        return Placement(state.node_name, Blocker.APART, target)  # only the rival's owner knows whether it will leave
     if group.phase is GroupPhase.IDLE and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
         return Placement(target, reason)  # a start here would only be followed by a move
     if not is_wanted and not _is_occupied(state, group, state.node_name, now_ns):
