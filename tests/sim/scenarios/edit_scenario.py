@@ -553,8 +553,10 @@ class EditScenario:
         if is_diverged and any(node.reports_divergence for node in self.nodes):
             chosen = self.rng.choice(self.servers)
             self.apply(chosen, chosen.files, force=True)
-        elif self.servers[0].machine.omitted_groups and self.rng.chance(0.5):
-            self.apply(self.servers[0], self.servers[0].files)  # ends an interrupted move
+        elif (first := self.servers[0]).machine.omitted_groups and self.rng.chance(0.5):
+            # This ends an interrupted move. Like `Changeset.needs_commit`, it goes by the committed version.
+            if first.machine.config.version == first.head.ref or first.has_edits:
+                self.apply(first, first.files)
 
     def _has_converged(self) -> bool:
         """True if all nodes have applied the same version, and exactly its resources run, each group on one node."""
