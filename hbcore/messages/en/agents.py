@@ -118,9 +118,9 @@ MESSAGES: dict[str, str] = {
     "respawn-no-user-yet": "user {user} does not exist yet: {program} will start as soon as it does",
     "respawn-not-run": "{program} could not be run as {user}: {error}",
     "state-newer-format": "{path} was written by a newer version of hbcored (format {found}, supported: {known}) and "
-    "will not be read or modified",
+    "will not be read or modified. Install that version again",
     "state-undecodable": "{path} is intact, but this version of hbcored cannot decode it ({reason}). It will not be "
-    "modified",
+    "modified. Install the version that wrote it again",
     "state-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. "
     "Group ownership, the settings last agreed with the peer, overrides that no other node has (standby, maintenance, "
     "moved and stopped groups) and failback counts were lost",
