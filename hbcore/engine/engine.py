@@ -337,7 +337,7 @@ class Engine:
         for group in stopped:
             if self.state.is_wanted(group.name):
                 controller.on_stop_lifted(self.state, group, now_ns)
-        event_handlers.compare_with_peers(self.state)
+        event_handlers.compare_with_peers(self.state, now_ns)
         if reconcile.drop_removed_groups(self.state, now_ns):
             self._reset_caches()
         forced_quorum.update(self.state, now_ns)

@@ -156,12 +156,14 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
     return []
 
 
-def compare_with_peers(state: EngineState) -> None:
+def compare_with_peers(state: EngineState, now_ns: int) -> None:
     """Note newer versions and matching overrides, also in the reports that a new daemon has received from pulse."""
     for peer in state.peers.values():
         state.note_version(peer.report.config_version)
-        # A lost set is complete again once it equals that of an intact peer.
-        state.overrides.is_lost &= peer.report.overrides_digest != state.overrides.digest() ^ LOST_DIGEST_MASK
+        # A lost set is complete again once it equals that of an intact peer. Pulse also keeps the last report of an
+        # absent peer, which proves nothing, because it lacks every command that was given since.
+        if state.overrides.is_lost and peer.is_in_contact(now_ns):
+            state.overrides.is_lost = peer.report.overrides_digest != state.overrides.digest() ^ LOST_DIGEST_MASK
         peer.has_matched_overrides |= peer.report.overrides_digest == state.overrides.digest()
 
 

@@ -10,7 +10,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.model.effects import StoredState
-from hbcore.model.events import StateConfirmed
+from hbcore.model.events import ShutdownRequested, StateConfirmed
 from hbcore.model.override import StopOverride
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
@@ -76,6 +76,22 @@ def test_nodes_that_have_all_lost_it_wait_for_an_operator_across_reboots(nodes: 
     sim.node(2).send_event(StateConfirmed())
     sim.run(5)
     assert (list_running(sim), count_lost(sim)) == ([WEB, OTHER_DB], 0)
+
+
+def test_last_report_of_an_absent_peer_does_not_supply_the_state() -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(2, 3, exclusive_groups=2)))
+    sim.run(2)
+    owner = sim.node(1)
+    sim.node(2).send_event(ShutdownRequested())
+    sim.run(5)
+    assert owner.run_command("group-stop", "", DB) == ""
+    sim.run(2)
+
+    owner.kill_daemon()
+    owner.kernel.stored = StoredState(is_lost=True)
+    sim.run(10)
+
+    assert (list_running(sim), count_lost(sim)) == ([WEB, OTHER_DB], 1)
 
 
 @pytest.mark.parametrize("has_peer", [True, False])
