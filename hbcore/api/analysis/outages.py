@@ -9,7 +9,8 @@ An outage begins with the first of these, and ends when the whole group has star
 - The beginning of a stop or restart.
 - The last heartbeat of a lost node, by the clock of the node that took over. The lost node's events are not needed.
 - The detection of a failure. The service failed at some time before, so the downtime is only a lower bound.
-- The start of hbcored on its node, if no node was left to log the loss. That is a lower bound too.
+- If no node was left to log the loss, the time at which a returning node finds the owner missing, or else the start of
+  hbcored on the owner. That is a lower bound too.
 
 After Patroni's switchover, clients have also waited while the database stopped and was promoted, which no event dates.
 The few moments without an address say nothing about that wait, so such a downtime is shown as unknown.
@@ -85,6 +86,7 @@ MAX_UNKNOWN_DOWNTIME_S = 5.0
 
 _NODE_EVENTS: dict[str, StepKind] = {
     "peer-lost": "lost",
+    "peer-not-seen": "lost",
     "pcmk-peer-lost": "lost",
     "peer-two-way": "rejoined",
     "daemon-started": "booted",

@@ -105,6 +105,24 @@ def test_power_loss_of_all_nodes_is_an_outage_and_a_restart_of_hbcored_is_none()
     assert summarize([*events, event(101.0, "node1", "group-found")], RUNNING) == []
 
 
+@pytest.mark.parametrize(
+    "ending",
+    [
+        [event(4000.0, "node1", "daemon-started", "node1"), event(4001.0, "node1", "group-started")],
+        [
+            event(4000.0, "node2", "asked-fence", "node1"),
+            event(4000.5, "node2", "taken-over", peer="node1"),
+            event(4001.0, "node2", "group-started"),
+        ],
+    ],
+    ids=["owner-returns", "owner-confirmed-off"],
+)
+def test_outage_after_a_power_loss_of_all_nodes_includes_the_wait_for_the_owner(ending: list[ClusterEvent]) -> None:
+    alone = [STARTED, event(100.0, "node2", "daemon-started", "node2"), event(112.0, "node2", "peer-not-seen", "node1")]
+    assert summarize([*alone, *ending], RUNNING) == [("node-lost", 112.0, 4001.0, True)]
+    assert summarize([*alone, event(200.0, "node2", "peer-two-way", "node1")], RUNNING) == []
+
+
 def test_report_lists_a_group_that_is_still_down_after_a_power_loss_of_all_nodes() -> None:
     def list_reported(events: list[ClusterEvent], state: str, **fields: Any) -> list[tuple[float, float | None]]:
         coverage = HistoryCoverage(
