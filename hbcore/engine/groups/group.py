@@ -392,8 +392,13 @@ class Group:
             self.lifecycle.record_check_result(now_ns, event)
 
     def record_takeover(self, lost_owner: str) -> None:
-        """Record that this node has acquired the group from a lost node. The log event triggers an alert."""
-        self.log.add("taken-over", "warning", "move", peer=lost_owner)
+        """Record that this node has acquired the group from a lost node. The log event triggers an alert.
+
+        A node that has lost its state file must claim the groups that it runs. That interrupts nothing, whereas the
+        event would begin an outage in the report.
+        """
+        if not (self.lifecycle.is_managed and self.lifecycle.fully_running):
+            self.log.add("taken-over", "warning", "move", peer=lost_owner)
 
     def record_conflict(self, now_ns: int, mac: bytes) -> None:
         """Record that the host with address `mac` uses one of the group's addresses.

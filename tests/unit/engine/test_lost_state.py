@@ -114,3 +114,20 @@ def test_stop_that_was_committed_and_lifted_does_not_return(has_peer: bool) -> N
 
     assert sim.owners(WEB) == ["node1"]
     assert "group-stopped" not in [entry.code for entry in sim.world.log[before:]]
+
+
+@pytest.mark.parametrize("is_lost", [True, False], ids=["damaged", "absent"])
+def test_claim_of_a_running_group_is_no_takeover(is_lost: bool) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    owner = sim.node(1)
+    sim.node(2).power_off()
+    sim.run(2)
+    before = len(sim.world.log)
+
+    owner.kill_daemon()
+    owner.kernel.stored = StoredState(is_lost=is_lost)
+    sim.run(5)
+
+    codes = {entry.code for entry in sim.world.log[before:]}
+    assert sim.owners(WEB) == ["node1"]
+    assert "claiming" in codes and not codes & {"taken-over", "group-stopped"}
