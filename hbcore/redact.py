@@ -26,10 +26,11 @@ _URL_PASSWORD = re.compile(r"(://[^/\s:@]*:)([^/\s@]+)@")
 # What follows the name of a secret's file in an error message, as in "ipmi.secret: Permission denied" (strerror(3)).
 _FILE_ERRORS = "no such file|permission denied|operation not permitted|(?:is|not) a directory|input/output error"
 _JSON_COLON = r'": ?(?=")'  # between a key and a string, as in a service's structured log
+_SQL_PASSWORD = r"identified by\s{1,9}|\bpassword\s{1,9}e?(?=')"  # a database logs the statements that fail
 _SECRET_ASSIGNMENT = re.compile(
-    rf"((?:{_SECRET_WORD})[\w-]{{0,40}}(?:\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|{_JSON_COLON})|identified by\s{{1,9}})"
+    rf"((?:{_SECRET_WORD})[\w-]{{0,40}}(?:\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|{_JSON_COLON})|{_SQL_PASSWORD})"
     rf"(?!{_FILE_ERRORS})"
-    r"""("[^"]*"|'[^']*'|\S+)""",
+    r"""("[^"]*"|(?:'[^']*')+|\S+)""",
     re.IGNORECASE,
 )
 _HEX_KEY = re.compile(r"\b[0-9a-fA-F]{32,}\b")

@@ -26,6 +26,8 @@ from hbcore.redact import (
         "Filesystem::x::password=SECRET",
         "--passwd 'x' pwd: 'SECRET more'",
         "GRANT ALL TO app IDENTIFIED BY 'SECRET'",
+        "STATEMENT: ALTER ROLE app PASSWORD 'a SECRET'",
+        "CREATE USER app WITH ENCRYPTED PASSWORD E'it''s SECRET'",
         "https://operator:SECRET@host/hook",
         "api_token=SECRET",
         '{"user": "app", "password": "a SECRET"}',
