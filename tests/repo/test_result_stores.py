@@ -15,7 +15,7 @@ from tests.sim.model.runs import source_digest as model_digest
 from tests.support.paths import ROOT
 from tests.tools.bench import page
 from tests.tools.bench.results import BenchResults, Measurement
-from tests.tools.bench.setups import HBTUI, SETUPS
+from tests.tools.bench.setups import SETUPS
 from tests.tools.soak import result_store
 
 README_ROWS = {
@@ -65,12 +65,14 @@ def test_bench_losses_are_the_figures_in_which_another_product_is_better() -> No
             "Pacemaker": {"address_failover": [7], "stall_1s_moved": [0, 0, 0], "stall_1s_fenced": [0]},
         }
     )
-    assert [metric.key for metric in page.find_losses(results, HBTUI)] == [
-        "address_failover",
-        "memory",
-        "stall_1s_moved",
-    ]
-    assert "- **hbtui, tuned:** None." in page.render_page(results)
+    text = page.render_page(results)
+    assert "- **hbtui:** Virtual IP failover; Idle memory, active node; Stall of 1 s: moved.\n" in text
+    assert "- **hbtui, tuned:** None." in text
+
+
+def test_bench_page_lists_the_effects_of_a_stall_that_occurred() -> None:
+    samples = {"stall_1s_outage": [0.5, 0.7, 0.6], "stall_1s_moved": [1.0, 0, 1], "stall_1s_fenced": [0.0, 0, 0]}
+    assert "| hbtui | – | 0.60 (0.50–0.70), moved 2/3 | – |" in page.render_page(make_bench_results({"hbtui": samples}))
 
 
 @pytest.mark.parametrize(("seconds", "is_missed"), [(0.59, False), (0.61, True)])
@@ -97,7 +99,8 @@ def test_readme_repeats_the_figures_of_the_measurements(readme: str) -> None:
     measured, repeated = read_cells(ROOT / "docs/internals" / page.PAGE), read_cells(ROOT / readme)
     for label, metric in zip(README_ROWS[readme], README_METRICS, strict=True):
         cells = [cell for (row, _), cell in repeated.items() if row == label][1:]
-        figures = [measured[setup.name, metric.title].partition(" (")[0] for setup in SETUPS if not setup.tuning]
+        medians = [measured[setup.name, metric.heading].partition(" (")[0] for setup in SETUPS if not setup.tuning]
+        figures = [median if median == "–" else f"{median} {metric.unit}" for median in medians]
         assert [cell if cell[0].isdigit() else "–" for cell in cells] == figures
 
 
@@ -115,12 +118,12 @@ def test_source_digest_of_the_model_check_finds_all_its_files() -> None:
 def test_bench_page_compares_with_the_other_products_of_the_same_run(status_ms: float, outcome: str) -> None:
     results = make_bench_results(
         {
-            "hbtui": {"3 nodes: status": [status_ms], "address_failover": [0.6]},
+            "hbtui": {"3 nodes: status": [status_ms], "3 nodes, SSH: status": [900], "address_failover": [0.6]},
             "keepalived, tuned": {"address_failover": [0.3]},
             "Pacemaker": {"Its own tools: status": [300]},
         }
     )
     text = page.render_page(results)
-    assert f"| `status` | {status_ms} | – | – | – | – | – | 300 |" in text
-    assert f"| 3 nodes: `status` | Pacemaker's own `status` | 0.33 | {outcome} |" in text
+    assert f"| `status` | {status_ms}/900 | – | – | 300 |" in text
+    assert f"- 3 nodes, against Pacemaker's `status`: `status` {outcome} (0.33)." in text
     assert "2.0 times keepalived's time at 0.1 s" in text

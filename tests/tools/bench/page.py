@@ -28,14 +28,18 @@ class Metric(Struct, frozen=True):
         samples = results.samples(setup, self.key)
         return sum(samples) / len(samples) if samples and not self.unit else results.median(setup, self.key)
 
+    @property
+    def heading(self) -> str:
+        return f"{self.title} ({self.unit})"
+
     def format(self, results: BenchResults, setup: Setup, *, with_range: bool = False) -> str:
-        """Format the summary, or return "" if there are no samples."""
+        """Format the summary without its unit, or return "" if there are no samples."""
         samples, decimals = results.samples(setup, self.key), DECIMALS.get(self.unit, 0)
         if not samples:
             return ""
         if not self.unit:
-            return f"{sum(samples):.0f} of {len(samples)}"
-        text = f"{results.median(setup, self.key):.{decimals}f} {self.unit}"
+            return f"{sum(samples):.0f}/{len(samples)}"
+        text = f"{results.median(setup, self.key):.{decimals}f}"
         extremes = f" ({min(samples):.{decimals}f}–{max(samples):.{decimals}f})"
         return text + extremes if with_range and len(samples) > 1 else text
 
@@ -53,29 +57,32 @@ IDLE_METRICS = (
     Metric("standby_cpu", "CPU, standby", "%"),
     Metric("standby_memory", "Memory, standby", "MB"),
 )
+OUTAGE = Metric("outage", "outage", "s")
 STALL_EFFECTS = (
-    Metric("moved", "Address moved"),
-    Metric("two_owners", "Address on two nodes"),
-    Metric("restarted", "Database restarted"),
-    Metric("fenced", "Node fenced"),
-    Metric("outage", "Outage", "s"),
+    Metric("moved", "moved"),
+    Metric("two_owners", "on two nodes"),
+    Metric("restarted", "restarted"),
+    Metric("fenced", "fenced"),
+    OUTAGE,
 )
 
 TEMPLATE = """# Measurements
 
-hbtui beside keepalived and Pacemaker, with the same two lab nodes, client and faults. This page and its plot are the
-output of `make bench`. Times are medians, with the range in parentheses. Less is better throughout.
+`make bench` compares hbtui with keepalived and Pacemaker on the same two lab nodes, with the same client and faults,
+and writes this page. Times are medians, with the range in parentheses. Less is better.
 
 {conditions}
 
-![A plot of the tables below]({plot})
+The setups have these timers:
 
 {setups}
 
+![A plot of the tables below]({plot})
+
 ## Where hbtui loses
 
-These are all figures in which a setup of keepalived or Pacemaker is better: a median by more than {advantage:.0%}, or a
-count by any amount. Of the idle figures, those of the active node are compared.
+A setup of keepalived or Pacemaker has a lower count, or a median over {advantage:.0%} better, in these figures
+(the standby's are not compared):
 
 {losses}
 
@@ -86,19 +93,20 @@ count by any amount. Of the idle figures, those of the active node are compared.
 With the same heartbeat interval, virtual IP failover takes {equal_rates}.
 
 - **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
-  The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
+  For the virtual IP, it is the longest gap seen by a client that sends a request every 2 ms.
 - **The database** has failed over when it writes on the other node. It needs no recovery, and the lab's fence device
   takes about 0.1 s, so add your own times for both. Pacemaker waits for fencing before it moves the virtual IP, too.
 - **A switchover** moves the virtual IP by `hbctl group move`, `crm_resource --move` or a change of keepalived's
-  priority ({switchovers} samples). The figure is the client's outage, not the duration of the command.
-- **500 virtual IPs** are one group or VRRP instance. The figure is when the last of them answers a ping, which
-  each gets every 40 ms ({many_runs} samples).
+  priority ({switchovers} samples). The figure is the client's outage.
+- **500 virtual IPs** are one group or VRRP instance. Each is pinged every 40 ms, until the last answers
+  ({many_runs} samples).
 
 ## Short stalls
 
-All processes of the active node are stopped and its traffic is dropped; then it resumes. Each effect counts until the
-cluster has recovered. An address is on two nodes if both answer the same ARP request, which is sent every 20 ms. The
-outage is the client's longest; it outlasts the stall if the client is left with the wrong MAC address.
+All processes of the active node are stopped and its traffic is dropped; then it resumes. A cell has the client's
+longest outage in seconds, which outlasts the stall if the client keeps the wrong MAC address. Any effects before the
+recovery follow, with their share of the samples: the address *moved*, or was *on two nodes* (both answered one ARP
+request, sent every 20 ms); the database *restarted*; a node was *fenced*.
 
 {stalls}
 
@@ -109,7 +117,7 @@ The stalled node's kernel keeps time, so hbtui's lease expires on schedule. In a
 
 {idle}
 
-The figures cover all processes of the cluster manager, including its monitors, over {idle_s:g} s without traffic.
+All the manager's processes and monitors count, over {idle_s:g} s without traffic.
 CPU is a share of one core, in steps of {cpu_step:.2f} %. Memory is PSS, which divides shared pages among both nodes and
 the lab, so a node on its own machine uses more.
 
@@ -117,38 +125,36 @@ the lab, so a node on its own machine uses more.
 
 {interfaces}
 
-Times are milliseconds, the median of at least {interface_runs} runs. A change lasts until its effect, and is the first
-for a minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip of
-{round_trip_ms:g} ms.
+Times are milliseconds, as local/SSH, from at least {interface_runs} runs. A change lasts until its effect, and is the
+first for a minute. A screen of the TUI counts until its content is painted. SSH includes the login, over a round trip
+of {round_trip_ms:g} ms.
 
 The three-node cluster runs the demo. The nine-node cluster has 50 groups, 500 addresses, 30 days of history and
-`profile: vm`. All nodes share the machine's cores. The Pacemaker cluster has three nodes and does not run hbtui's
-service. Its own tools are `crm`, `crm_verify` and `crm_resource`.
+`profile: vm`. The Pacemaker cluster has three nodes and does not run hbtui's service. Its own tools are `crm`,
+`crm_verify` and `crm_resource`.
+
+Ratios of local times, with their targets in parentheses:
 
 {targets}
 
 ## Method
 
-The nodes are network namespaces on one machine, joined by a bridge. Each setup has one virtual IP. hbtui and Pacemaker
-also run a test database with its own address, monitor it every 10 s, and have a fence device. The configurations are in
-`tests/tools/bench/setups.py`.
+The nodes are network namespaces that share the machine's cores and a bridge. Each setup has one virtual IP. hbtui is
+configured by the README's `hbctl cluster setup` command, with the lab's web server in place of Apache. It and Pacemaker
+also get fence devices and a test database with its own address, monitored every 10 s. The 500 virtual IPs have their
+own configuration. See `tests/tools/bench/setups.py`.
 
-hbtui is configured by the README's `hbctl cluster setup` command, with the lab's web server in place of Apache. The
-database and the fence devices are added to the files that it writes. The 500 virtual IPs have their own configuration.
-
-The tuned setups are examples, not limits. With so few samples, the figures show typical values, not the worst case.
+The tuned setups are examples, not limits. So few samples show typical values, not the worst case.
 """
 
 
 def stall_metric(stall_s: float, effect: Metric) -> Metric:
-    title = f"Stall of {stall_s:g} s: {effect.title.lower()}"
-    return Metric(scenarios.stall_key(stall_s, effect.key), title, effect.unit)
+    return Metric(scenarios.stall_key(stall_s, effect.key), effect.title, effect.unit)
 
 
-def find_losses(results: BenchResults, ours: Setup) -> Iterator[Metric]:
-    """Yield each metric in which a setup of another product is better than `ours`."""
-    stalls = (stall_metric(stall_s, effect) for stall_s in scenarios.STALLS_S for effect in STALL_EFFECTS)
-    for metric in (*MAIN_METRICS, *stalls):
+def find_losses(results: BenchResults, ours: Setup, metrics: Iterable[Metric]) -> Iterator[Metric]:
+    """Yield each of the metrics in which a setup of another product is better than `ours`."""
+    for metric in metrics:
         values = {setup: value for setup in SETUPS if (value := metric.summarize(results, setup)) is not None}
         if ours in values:
             limit = values[ours] * (1 - MIN_ADVANTAGE if metric.unit else 1)
@@ -163,22 +169,26 @@ def render_table(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def _render_metrics(results: BenchResults, metrics: Sequence[Metric]) -> str:
     rows = [[setup.name, *(metric.format(results, setup, with_range=True) for metric in metrics)] for setup in SETUPS]
-    return render_table(["Setup", *(metric.title for metric in metrics)], rows)
+    return render_table(["Setup", *(metric.heading for metric in metrics)], rows)
+
+
+def _describe_stall(results: BenchResults, setup: Setup, stall_s: float) -> str:
+    effects = (stall_metric(stall_s, effect) for effect in STALL_EFFECTS if effect is not OUTAGE)
+    counts = (f"{one.title} {one.format(results, setup)}" for one in effects if one.summarize(results, setup))
+    return ", ".join(filter(None, [stall_metric(stall_s, OUTAGE).format(results, setup, with_range=True), *counts]))
 
 
 def _render_stalls(results: BenchResults) -> str:
-    rows = [
-        [f"{stall_s:g} s", setup.name]
-        + [stall_metric(stall_s, effect).format(results, setup, with_range=True) for effect in STALL_EFFECTS]
-        for stall_s in scenarios.STALLS_S
-        for setup in SETUPS
-    ]
-    return render_table(["Stall", "Setup", *(effect.title for effect in STALL_EFFECTS)], rows)
+    rows = [[setup.name, *(_describe_stall(results, setup, one) for one in scenarios.STALLS_S)] for setup in SETUPS]
+    return render_table(["Setup", *(f"Stall of {stall_s:g} s" for stall_s in scenarios.STALLS_S)], rows)
 
 
 def _render_losses(results: BenchResults, ours: Setup) -> str:
-    titles = "; ".join(metric.title for metric in find_losses(results, ours))
-    return f"- **{ours.name}:** {titles or 'None'}."
+    titles = [metric.title for metric in find_losses(results, ours, MAIN_METRICS)]
+    for stall_s in scenarios.STALLS_S:
+        if lost := list(find_losses(results, ours, (stall_metric(stall_s, effect) for effect in STALL_EFFECTS))):
+            titles.append(f"Stall of {stall_s:g} s: {', '.join(metric.title for metric in lost)}")
+    return f"- **{ours.name}:** {'; '.join(titles) or 'None'}."
 
 
 def _describe_equal_rates(results: BenchResults) -> str:
@@ -199,25 +209,32 @@ def _format_row_title(row: str) -> str:
     return row if row.startswith("TUI") else f"`{row}`"
 
 
+def _format_times(results: BenchResults, columns: Sequence[str], row: str) -> str:
+    values = [_get_cell(results, column, row) for column in columns]
+    return "/".join(f"{value:.0f}" if value else "–" for value in values) if any(values) else ""
+
+
 def _render_interfaces(results: BenchResults) -> str:
     cells = (key.partition(": ") for measurement in results.measurements for key in measurement.samples)
-    rows = []
-    for row in dict.fromkeys(row for column, _, row in cells if column in interfaces.COLUMNS):
-        values = (_get_cell(results, column, row) for column in interfaces.COLUMNS)
-        rows.append([_format_row_title(row), *(f"{value:.0f}" if value else "" for value in values)])
-    return render_table(["Interface", *interfaces.COLUMNS], rows)
+    measured = dict.fromkeys(row for column, _, row in cells if any(column in one for one in interfaces.COLUMNS))
+    rows = (
+        [_format_row_title(row), *(_format_times(results, columns, row) for columns in interfaces.COLUMNS)]
+        for row in measured
+    )
+    return render_table(["Interface", *(columns[0] for columns in interfaces.COLUMNS)], rows)
 
 
 def _render_targets(results: BenchResults) -> str:
-    rows = []
+    outcomes: dict[str, list[str]] = {}  # by reference
     for (column, row), reference, limit in interfaces.TARGETS:
         if (value := _get_cell(results, column, row)) and (reference_value := _get_cell(results, *reference)):
             ratio = value / reference_value
             compared = _format_row_title(reference[1])
-            compared = f"Pacemaker's own {compared}" if reference[0] == interfaces.PEER else compared
+            compared = f"Pacemaker's {compared}" if reference[0] == interfaces.PEER else compared
             outcome = f"{ratio:.2f}" if ratio <= limit else f"**{ratio:.2f}, missed**"
-            rows.append([f"{column}: {_format_row_title(row)}", compared, f"{round(limit, 2):g}", outcome])
-    return render_table(["Figure", "Relative to", "Target", "Ratio"], rows)
+            text = f"{_format_row_title(row)} {outcome} ({round(limit, 2):g})"
+            outcomes.setdefault(f"{column}, against {compared}", []).append(text)
+    return "\n".join(f"- {title}: {'; '.join(texts)}." for title, texts in outcomes.items())
 
 
 def _describe_conditions(results: BenchResults) -> Iterator[str]:
@@ -236,9 +253,7 @@ def render_page(results: BenchResults) -> str:
     return TEMPLATE.format(
         conditions="\n".join(_describe_conditions(results)),
         plot=PLOT,
-        setups=render_table(
-            ["Setup", "Timers"], ([s.name, s.timers if s.tuning else f"Defaults: {s.timers}"] for s in SETUPS)
-        ),
+        setups="\n".join(f"- **{s.name}{'' if s.tuning else ', defaults'}:** {s.timers}" for s in SETUPS),
         advantage=MIN_ADVANTAGE,
         losses="\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
         failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),

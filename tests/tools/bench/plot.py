@@ -53,7 +53,7 @@ def _draw_bars(axes: Any, results: BenchResults, metric: Metric) -> None:
             alpha = 0.55 if setup.tuning else 1
             axes.barh(row, results.median(setup, metric.key), 0.7, color=COLORS[setup.product], alpha=alpha)
             axes.hlines(row, min(samples), max(samples), color="black", linewidth=1)
-        label = metric.format(results, setup) or "–"
+        label = f"{metric.format(results, setup)} {metric.unit}" if samples else "–"
         axes.text(max(samples, default=0) + longest * 0.03, row, label, va="center")
 
 
