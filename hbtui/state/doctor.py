@@ -31,7 +31,7 @@ from hbcore.api.schema.status import NodeStatus
 from hbtui.state.model import TOOL_NAME, AppModel
 
 T = TypeVar("T")
-CONNECT_WAIT_S, CONNECT_POLL_S = 5.0, 0.1
+CONNECT_WAIT_S = 5.0
 
 
 class _NodeQuerier:
@@ -86,12 +86,14 @@ async def _await_client(model: AppModel, node: NodeStatus) -> ApiClient | None:
     Without a connection the caller falls back to SSH between the nodes. If a firewall drops that traffic, the attempt
     fails only after 30 seconds, and the node is not examined.
     """
-    sources = model.store.sources.values()
-    for _ in range(round(CONNECT_WAIT_S / CONNECT_POLL_S) if node.contact == "two-way" else 0):
-        is_expected = any(source.node == node.name and source.phase != "lost" for source in sources)
-        if not is_expected or _find_client(model, node.name):
-            break
-        await asyncio.sleep(CONNECT_POLL_S)
+
+    def is_decided() -> bool:
+        is_expected = any(one.node == node.name and one.phase != "lost" for one in model.store.sources.values())
+        return not is_expected or _find_client(model, node.name) is not None
+
+    if node.contact == "two-way":
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(model.wait_until(is_decided), CONNECT_WAIT_S)
     return _find_client(model, node.name)
 
 

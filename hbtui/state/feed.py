@@ -182,6 +182,7 @@ class StatusFeed:
         async with contextlib.aclosing(session.stream_updates()) as updates:
             async for update in updates:
                 self._apply_update(source, session, update)
+                self._model.announce_update()
                 self._on_change()
 
     def _apply_update(self, source: StatusSource, session: ClientSession, update: SessionUpdate) -> None:

@@ -84,6 +84,7 @@ class AppModel(Struct):
     expanded_groups: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
     group_drafts: dict[str, GroupDraft] = field(default_factory=dict)
+    _updated: asyncio.Event = field(default_factory=asyncio.Event)
     _history_outages: OutageTracker = field(default_factory=OutageTracker)  # from events alone
     _merged_events: list[ClusterEvent] = field(default_factory=list)
     _merged_key: object = None
@@ -101,6 +102,16 @@ class AppModel(Struct):
         self.expanded_groups.clear()
         self.group_drafts.clear()
         self.log.clear_undo()
+
+    def announce_update(self) -> None:
+        """Wake the callers of `wait_until`. The feed calls this after each update from a connection."""
+        self._updated.set()
+        self._updated.clear()
+
+    async def wait_until(self, condition: Callable[[], bool]) -> None:
+        """Wait for a condition on the connections or their statuses. It is evaluated again only after an update."""
+        while not condition():
+            await self._updated.wait()
 
     # -- Displayed state -----------------------------------------------------------------------------------------------
 

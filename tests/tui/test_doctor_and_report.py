@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,10 +13,11 @@ from msgspec.structs import replace
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbtui.state.doctor import _await_client, _find_ssh_route
+from hbtui.state.feed import StatusFeed
 from hbtui.state.model import AppModel
 from hbtui.views.doctor import render_progress
 from screens.pages.report import ReportPage
-from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, healthy_status
+from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, healthy_status, serving
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
 
 
@@ -96,16 +99,40 @@ def test_node_without_a_connection_is_reached_as_the_user_reaches_the_others(
         assert str(_find_ssh_route(model, status.nodes[1])) == expected
 
 
-async def test_node_in_contact_is_awaited_while_its_connection_is_made(monkeypatch: pytest.MonkeyPatch) -> None:
-    model, status, client = AppModel(), healthy_status(), object()
-    source = model.store.add_source("peer")
-    source.node = NODE2
-    monkeypatch.setattr(model, "find_client", lambda target: client)
-    waiting = asyncio.create_task(_await_client(model, status.nodes[1]))
-    await asyncio.sleep(0)
-    assert not waiting.done()
-    source.phase, source.received_at = "live", model.clock()
-    assert await waiting is client
+@contextlib.asynccontextmanager
+async def connecting_to_peer(directory: Path) -> AsyncIterator[AppModel]:
+    """Yield a model whose feed has just discovered node2, and is connecting to `directory`/nodes/node2."""
+    model = AppModel()
+    feed = StatusFeed(model, lambda: None)
+    async with serving(FakeCluster(healthy_status()), directory / "s"):
+        feed.set_targets([str(directory / "s")])
+        feed.start()
+        try:
+            await model.wait_until(lambda: model.status is not None)
+            assert [(one.node, one.phase) for one in model.store.sources.values()][1:] == [(NODE2, "connecting")]
+            yield model
+        finally:
+            await feed.close()
+
+
+@pytest.mark.parametrize("is_served", [True, False], ids=["succeeds", "fails"])
+async def test_wait_for_a_pending_connection_ends_with_its_outcome(
+    is_served: bool, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hbtui.state.doctor.CONNECT_WAIT_S", 3600.0)
+    directory, status = tmp_path_factory.mktemp("run"), healthy_status()
+    (directory / "nodes").mkdir()
+    peer = serving(FakeCluster(replace(status, node=NODE2)), directory / "nodes" / NODE2)
+    async with peer if is_served else contextlib.nullcontext(), connecting_to_peer(directory) as model:
+        client = await _await_client(model, status.nodes[1])
+        assert (client and client.hello.node) == (NODE2 if is_served else None)
+
+
+async def test_wait_for_a_connection_that_stays_pending_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("hbtui.state.doctor.CONNECT_WAIT_S", 0.01)
+    model = AppModel()
+    model.store.add_source("peer").node = NODE2
+    assert await _await_client(model, healthy_status().nodes[1]) is None
 
 
 def test_progress_counts_nodes() -> None:
