@@ -2,8 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import pytest
 from textual.renderables.blank import Blank
+
+from tests.support.tui.css_cache import share_css_rules
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _share_css_rules() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        share_css_rules(patch)
+        yield
 
 
 @pytest.fixture
