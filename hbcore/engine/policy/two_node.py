@@ -32,7 +32,7 @@ from hbcore.engine.policy.two_node_table import (
     select_row,
 )
 from hbcore.engine.state import EngineState
-from hbcore.model.heartbeat import Connectivity, NodeMode, OwnershipState
+from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
 from hbcore.model.timing import extend_to_deadtime, unfenced_takeover_ns
 
 OWNS_STOPPED_GROUPS = True
@@ -158,13 +158,25 @@ def _decide_as_owner(
                 return HandOver(peer, "isolated-handover")
             return Keep(verified=False, movable=False)
     group.isolated_since_ns = 0
-    if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
+    if _is_contested(state, group, inputs) and not group.ownership.contested:
         group.ownership.set_contested(True)
         if not off.has_outlived_lockout(state, state.peer, group):
             group.log.add("both-hold", "error", "failure", peer=peer)
     if state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
         return HandOver(peer, "isolated-handover")
     return Keep(verified=not _find_ownership_doubt(state, group, inputs, now_ns))
+
+
+def _is_contested(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if the peer holds the group too.
+
+    A peer that has lost its state may release a group that it has never run, and reports that as held until the release
+    is on disk.
+    """
+    report = state.peer.group_report(group.wire_id)
+    if report is None or inputs.peer is not PeerState.TWO_WAY or not inputs.peer_holds:
+        return False
+    return inputs.peer_knows_epoch or report.state is not GroupRunState.STOPPED
 
 
 def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

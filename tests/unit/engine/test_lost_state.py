@@ -9,8 +9,10 @@ from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy import ownership_transfer
+from hbcore.model.config import MS
 from hbcore.model.effects import StoredState
-from hbcore.model.events import ShutdownRequested, StateConfirmed
+from hbcore.model.events import ShutdownRequested, StateConfirmed, Tick
 from hbcore.model.override import StopOverride
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
@@ -131,3 +133,21 @@ def test_claim_of_a_running_group_is_no_takeover(is_lost: bool) -> None:
     codes = {entry.code for entry in sim.world.log[before:]}
     assert sim.owners(WEB) == ["node1"]
     assert "claiming" in codes and not codes & {"taken-over", "group-stopped"}
+
+
+def test_release_of_a_group_that_never_ran_there_is_no_split_brain() -> None:
+    """A rebuilt node leaves an unowned group to the preferred one. That can cross the peer's confirmation."""
+    sim = MajoritySim(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    sim.run(2)
+    rebuilt = sim.node(2)
+    assert rebuilt.engine is not None
+    group = rebuilt.engine.state.groups["mysqld0"]
+    rebuilt.disk_latency_ns = 300 * MS
+    group.ownership.lose(0)
+    ownership_transfer.release_ownership(rebuilt.engine.state, group, rebuilt.now)
+    group.idle_until_ns = 0
+    rebuilt.send_event(Tick())
+    sim.run(5)
+
+    assert sim.owners("mysqld0") == ["node1"]
+    assert "both-hold" not in [entry.code for entry in sim.world.log]
