@@ -158,15 +158,15 @@ def test_owner_counts_as_fenced_only_while_its_sbd_runs(config: ClusterConfig) -
     c = Cluster(config)
     c.first.lacks_sbd = True
     c.boot()
-    c.first.freeze()
+    c.first.pause()  # a pair fences no host that answers
     c.second.kill_daemon()
     c.run(50)
     assert (c.fenced, c.hosts) == (0, ["node1"])
-    c.first.thaw()
+    c.first.resume()
     c.first.lacks_sbd = False
     c.first.kill_daemon()  # the simulator does not poll the host
     c.run(10)
-    c.first.freeze()
+    c.first.pause()
     c.run(70)
     assert c.fenced == 1
 
