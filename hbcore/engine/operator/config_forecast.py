@@ -43,6 +43,7 @@ REFUSAL_CODES = (
     "undo-changed",
     "cannot-move",
     "too-many-overrides",
+    admission.UNBINDS_HOME,
     *CONFLICT_CODES,
 )
 

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from hbcore.engine.membership import off
-from hbcore.engine.policy import dependents, exclusion, moves
+from hbcore.engine.policy import dependents, exclusion, home, moves
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
@@ -28,6 +28,7 @@ PENDING = "change-awaits-earlier"
 STOPPING = "change-awaits-stop"
 UNPROBED = "change-group-unprobed"
 NOT_STOPPED = "change-drops-unstopped"
+UNBINDS_HOME = "change-unbinds-home"
 
 
 class Refusal(Struct, frozen=True):
@@ -70,6 +71,8 @@ def find_refusal(
         return Refusal("group-in-maintenance", {"group": name})
     if conflict := find_edit_conflict(state.config.groups, groups, state.overrides.all()):
         return Refusal(*conflict)
+    if refusal := _check_ended_homes(state, groups, now_ns):
+        return refusal
     if not superseded and not is_structural(state.config.groups, groups):
         return None
     leftovers = list(_iter_local_leftovers(state, groups))
@@ -94,6 +97,28 @@ def find_refusal(
         return refusal
     if not is_preview and (names := moves.list_unstopped(state, groups, now_ns)):
         return Refusal(STOPPING if state.is_omitted(names[0]) else "change-not-omitted", {"group": names[0]})
+    return None
+
+
+def _check_ended_homes(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> Refusal | None:
+    """Refuse to end a group's manual failover if it would then fail over or fail back.
+
+    A rollback can do that by accident, and the other node's data may be old. Only a move may choose that node.
+    """
+    new = {definition.name: definition for definition in groups}
+    for group in state.groups.values():
+        primary = new.get(group.name)
+        if primary is None or primary.has_manual_failover or not home.is_bound(state, group):
+            continue
+        node = home.find_home(state, group, now_ns)
+        if not node or not state.is_wanted(group.name):
+            continue
+        while primary.runs_with:
+            primary = new[primary.runs_with[0]]
+        is_first = node == (state.pinned_node(primary.name) or primary.prefer[0])
+        fails_back = state.config.has_auto_failback(primary) and not is_first
+        if fails_back or state.running_node(group.name, now_ns) != node:
+            return Refusal(UNBINDS_HOME, {"group": group.definition.display_name, "node": node})
     return None
 
 

@@ -11,6 +11,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.policy import admission
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal
 from hbcore.model.commands import Command, CommandRefusedError, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
@@ -517,3 +518,24 @@ def test_undo_that_would_leave_a_lost_home_advises_the_move_to_its_target(nodes:
     plan = engine.plan(node.now, Command(CommandVerb.UNDO, restore=changes))
     text = describe_refusal(engine.state, plan.refused, plan.refused_args, node.now).text
     assert "its home, node1, is unavailable" in text and f"hbctl group move {WEB} node2" in text
+
+
+@both_modes
+def test_change_that_ends_manual_failover_must_leave_the_group_on_its_home(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+
+    def find_refusal(*, failback: bool) -> str:
+        state = get_engine(sim, 1).state
+        state.extend_steady_state(sim.node(1).now)
+        groups = [replace(group, takeover_delay_ns=0, failback=failback) for group in state.config.groups]
+        refusal = admission.find_refusal(state, groups, sim.node(1).now)
+        return refusal.code if refusal else ""
+
+    assert find_refusal(failback=True) == "", "the move has pinned it"
+    command(sim, 1, "group-unpin")
+    assert (find_refusal(failback=True), find_refusal(failback=False)) == (admission.UNBINDS_HOME, "")
+    sim.node(2).power_off()
+    sim.run(3)
+    assert find_refusal(failback=False) == admission.UNBINDS_HOME
+    command(sim, 1, "group-stop")
+    assert find_refusal(failback=True) == ""
