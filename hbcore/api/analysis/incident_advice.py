@@ -39,6 +39,7 @@ from hbcore.messages.coded_text import coded, find_remedy, get_argument, split_f
 
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
 _DEFERRED_TAKEOVERS = ("why-home-absent", "why-home-unconfirmed", "why-takeover-scheduled")
+_UNCOMMITTED_EDITS = ("alarm-config-edited", "why-edited-here")
 _FAILOVER_CONFIRMATIONS = ("failover-confirm", "failover-confirm-alone")
 # The remedies of these alarms override a protection, on the condition that the lost nodes are off.
 _OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
@@ -120,6 +121,9 @@ class Adviser:
         return [to_message(step) for step in dict.fromkeys(steps)]
 
     def _find_remedy(self, text: str) -> str:
+        if get_nested_code(text) in _UNCOMMITTED_EDITS:  # their remedies presume that the edit would be accepted
+            obstacles = (item.problem.coded for item in self._findings if item.code == "alarm-config-needs-operator")
+            text = next(obstacles, text)
         return omit_refused(self._status, find_remedy(text))
 
     def _is_refused(self, advice: NextAction) -> bool:

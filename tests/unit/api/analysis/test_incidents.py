@@ -654,6 +654,15 @@ def test_every_remedy_of_an_incident_reaches_its_alert() -> None:
     assert [body.count(find_remedy(alarm.coded)) for alarm in alarms] == [1, 1]
 
 
+def test_refused_edit_gets_only_the_advice_to_preview_or_revert_it() -> None:
+    codes = "alarm-config-edited", "alarm-config-needs-operator"
+    reason = coded("change-drops-home", group="db", node="node1")
+    alarms = [make_alarm(code, coded(code, node="node1", version=1, reason=reason), 1.0, "node1") for code in codes]
+    (incident,) = check_incidents(replace(healthy_status(), alarms=alarms))
+    steps = [incident.action.text, *incident.further_steps]
+    assert [step.code for step in steps if step.code.startswith("remedy")] == ["remedy-alarm-config-needs-operator"]
+
+
 def test_title_names_a_lost_group_as_well_as_its_stopped_dependent() -> None:
     status = healthy_status()
     lost = replace(status.groups[0], name="db", title="", state="unknown", node="node2", prefer=["node2"])
