@@ -18,6 +18,7 @@ EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
 # By error code. Any other error is EXIT_FAILURE.
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
+    "bad-period": EXIT_USAGE,
     "bad-time": EXIT_USAGE,
     "config-dir-not-accepted": EXIT_USAGE,
     "not-a-config-file": EXIT_USAGE,

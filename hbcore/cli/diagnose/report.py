@@ -64,6 +64,8 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
     """
     now = time.time()
     since, until = parse_time_option(start, now), parse_time_option(end, now) if end else now
+    if until <= since:
+        raise ControlError("bad-period", since=start)
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
         current = await fetch_status(invocation, client)

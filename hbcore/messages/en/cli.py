@@ -215,6 +215,7 @@ MESSAGES: dict[str, str] = {
     "unknown-resource-none": "Unknown resource {value}. There are no resources.",
     "ambiguous-resource": "{value} is ambiguous: it matches {matches}.",
     "resource-in-groups": "{resource} is in several groups ({groups}). Select one with --group.",
+    "bad-period": "the period ends before it begins. Give an earlier --since than {since}, or a later --until.",
     "bad-time": "{value} is not a valid time. Use 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds.",
     "no-such-path": "{path} does not exist. Run `hbctl config init` to create a configuration.",
     "path-failed": "{path}: {error}.",

@@ -259,6 +259,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["fence", "confirm", "node"], 1, "Unknown node node; closest match"),
         (["fence", "confirm", "node2.x"], 1, "closest match: node2.xiaofei.com"),
         (["events", "--since", "yesterdey"], 2, "yesterdey is not a valid time"),
+        (["report", "--until", "3h"], 2, "the period ends before it begins"),
         (["standby", "node1", "forein"], 2, "did you mean foreign?"),
         (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
         (["stauts"], 2, "did you mean status?"),
