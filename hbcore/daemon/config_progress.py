@@ -80,6 +80,8 @@ class ProgressTracker(Struct):
         identities = resolve_identities(config.groups, (*state.overrides.all(), *config.overrides))
         continued = {name for name in new if identities[name] in state.overrides.identities.values()}
         for name in old.keys() | new.keys():
+            if old.get(name) == new.get(name):
+                continue
             if name in old and name in new:
                 if list_stops(old[name], new[name]):
                     self._groups.pop(name, None)

@@ -274,7 +274,7 @@ class Rollout:
         if group.node is None or group.node not in self.peers:
             return True
         try:
-            owner_status = self.fetch_status(group.node)
+            owner_status = self._call_peer(group.node, ApiClient.get_status_for_merging)
         except NodeWentDownError:
             return False
         own = owner_status.find_group(group.name)
@@ -485,7 +485,8 @@ class Rollout:
     ) -> list[str]:
         """Return `names` from the first node that is up and does not run the version yet."""
         try:
-            nodes = {node.name: node for node in local_daemon.get_status().nodes}
+            # This is repeated at every change, while the daemon is busiest. A full status would describe all groups.
+            nodes = {node.name: node for node in local_daemon.query(ApiClient.get_status_for_merging).nodes}
         except ControlError:  # the daemon is reloading
             return list(names)
         return list(dropwhile(lambda name: self._has_loaded(nodes[name], version, expected.get(name)), names))

@@ -308,14 +308,14 @@ class DaemonBackend:
 
         Heartbeats only summarize alarms, so the peers that report a critical one are asked.
         """
-        status = self._build_status()
+        status = self._build_status(for_merging=True)
         suspects = {node.name for node in status.nodes if any(alarm.severity == "critical" for alarm in node.alarms)}
         statuses = [status, *(peer.status for peer in await self._peers.fetch_statuses(suspects))]
         return [alarm for item in statuses for alarm in item.alarms if alarm.code == "alarm-disk-in-use"]
 
     async def _fetch_groups_with_stray_copies(self) -> set[str]:
         """Return the groups for which this node, or a peer that reports any alarm, has the alarm of a stray copy."""
-        status = self._build_status()
+        status = self._build_status(for_merging=True)
         live = self._engine.state.live_peers(clock.now_ns())
         peers = await self._peers.fetch_statuses({node.name for node in status.nodes if node.alarms} & live)
         statuses = [status, *(peer.status for peer in peers)]
@@ -621,9 +621,8 @@ class DaemonBackend:
             )
         if all(effect.kind != "move" for effect in effects):
             return effects
-        return add_measured_downtime(
-            effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
-        )
+        status = self._build_status(for_merging=True)  # a finished outage depends on no details of its group
+        return add_measured_downtime(effects, self._event_log.list_all(), status, is_node_loss=is_node_loss)
 
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names

@@ -224,21 +224,24 @@ def explain_pending_change(state: EngineState, group: Group, now_ns: int) -> lis
 
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
     """Return the messages that explain why the group runs on this node, or why it does not."""
-    args = build_reason_args(state, group, inputs, now_ns)
 
-    def explain(code: str) -> list[Message]:
+    def build_args() -> dict[str, str]:  # on demand, because that is slow and most groups need no explanation
+        return build_reason_args(state, group, inputs, now_ns)
+
+    def explain(code: str, args: Mapping[str, str] | None = None) -> list[Message]:
         if code == Blocker.STOPPED and state.is_omitted(group.name):
             code = Blocker.OMITTED  # `hbctl group start` would be refused
-        return [make_message(f"why-{code}", **args)] if code else []
+        return [make_message(f"why-{code}", **args or build_args())] if code else []
 
     if blocking := dependents.find_blocking(state, group):
-        return [make_message("blocked-by-dependent", dependent=blocking.definition.display_name, **args)]
+        return [make_message("blocked-by-dependent", dependent=blocking.definition.display_name, **build_args())]
     if group.phase is GroupPhase.BLOCKED:
-        return [make_message("group-blocked", **args)]
+        return [make_message("group-blocked", **build_args())]
     if group.phase is GroupPhase.SUSPENDED:
         return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
         cause, _ = group.lifecycle.stop_reason
+        args = build_args()
         reason = coded(f"why-{cause}", **args)
         if cause == Blocker.STOPPED and state.is_wanted(group.name):
             reason = coded(f"cause-{cause}")  # the advice to start it is obsolete
@@ -249,15 +252,16 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     pending = [*_explain_awaited_dependents(state, group), *explain_pending_change(state, group, now_ns)]
     if group.is_removed:
         return pending
-    is_down = get_group_run_state(state, group, location, now_ns) in ("stopped", "failed", "unknown")
+    run_state = get_group_run_state(state, group, location, now_ns)
+    is_down = run_state in ("stopped", "failed", "unknown")
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
-    pin = [make_message("why-pinned-elsewhere", **args)] if displaced and not is_down else []
+    pin = explain("pinned-elsewhere") if displaced and not is_down else []
     for primary in dependents.list_primaries(state, group):
         if primary.configured.has_disabled_service and state.is_enabled(group.name):
             return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
     if not group.is_owner:
         failed_peer = _explain_failed_peer(state, group, location, inputs, now_ns)
-        code = _find_standby_reason(state, group, location, now_ns)
+        code = _find_standby_reason(state, group, location, run_state, now_ns)
         if code == Obstacle.LEFT_TO_PEER and (pending or not is_down):
             code = ""
         owner = location or group.election.vote
@@ -265,15 +269,16 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             return [*(_explain_owner(state, group, state.peers[owner], inputs, now_ns) or explain(code)), *pin]
         return [*explain(code), *failed_peer, *pending, *pin]
     code = explain_not_running(state, group, now_ns)
+    awaited_args = None
     if not code:
         placement = choose_placement(state, group, now_ns)
         code = placement.code
         if placement.awaited:
-            args = group_message_args(state, group, inputs.failures, now_ns, placement.awaited)
-            args["preferred_node"] = placement.awaited
-    reasons = [*pending, *explain(code), *pin]
+            awaited_args = group_message_args(state, group, inputs.failures, now_ns, placement.awaited)
+            awaited_args["preferred_node"] = placement.awaited
+    reasons = [*pending, *explain(code, awaited_args), *pin]
     if group.decision == "O7":
-        reasons.append(make_message("why-alone-no-ping-target", **args))
+        reasons += explain("alone-no-ping-target", awaited_args)
     return reasons
 
 
@@ -298,12 +303,11 @@ def _explain_awaited_dependents(state: EngineState, group: Group) -> list[Messag
     return [make_message("why-awaits-dependents", dependents=_format_groups(state, names))] if names else []
 
 
-def _find_standby_reason(state: EngineState, group: Group, location: str, now_ns: int) -> str:
+def _find_standby_reason(state: EngineState, group: Group, location: str, run_state: GroupState, now_ns: int) -> str:
     """Return why this non-owner does not run the group, or "" if that needs no explanation."""
     code = explain_not_running(state, group, now_ns)
-    is_active = get_group_run_state(state, group, location, now_ns) in ("starting", "started")
     if code == Obstacle.LEFT_TO_PEER:
-        if is_active and state.pinned_node(group.name) == location:
+        if run_state in ("starting", "started") and state.pinned_node(group.name) == location:
             return "pinned"
         code = eligibility.find_local_blocker(state, group, now_ns) or code  # why the peer cannot hand it over
     if code in (Blocker.WITNESS, Blocker.EXCLUDED, Blocker.NOT_HOME) and location:

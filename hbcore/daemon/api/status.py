@@ -189,15 +189,17 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
         unverified = list(_unverified_checks(state, inputs, now_ns))
         incarnation = inputs.incarnation
         release = __version__
-        digest = state.config.digest()
+        digest = state.config_sync.digest
         version = state.config.version
         proposal = state.config_sync.proposal
     else:
         connectivities = [report.connectivity for report in peer.report.groups] if node_state != "offline" else []
         failures = sum(report.failed for report in peer.report.groups)
-        # The flag does not say which check is pending, but the configuration may leave only one.
-        code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
-        unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in get_peer_flags(peer, now_ns) else []
+        unverified = []
+        if AlarmFlag.UNVERIFIED in get_peer_flags(peer, now_ns):
+            # The flag does not say which check is pending, but the configuration may leave only one.
+            code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
+            unverified.append(make_message(code, node=name))
         incarnation = peer.incarnation
         release = peer.report.release
         digest = peer.report.config_digest

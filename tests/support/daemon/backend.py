@@ -27,7 +27,7 @@ def create_backend(engine: Engine, directory: Path) -> DaemonBackend:
     return DaemonBackend(
         engine,
         event_log,
-        sample_status,
+        lambda **options: sample_status(),
         lambda _: None,
         OutputStore(),
         AgentCatalog(AgentPaths(directory), (), {}, directory),

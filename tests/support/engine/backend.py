@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from functools import partial
 from unittest import mock
 
 from msgspec.structs import replace
@@ -32,8 +33,8 @@ def get_engine(sim: MajoritySim, node: int) -> Engine:
 def open_backend(sim: MajoritySim, node: int) -> Iterator[DaemonBackend]:
     """Yield the node's backend, on the simulator's clock."""
 
-    def get_status(number: int) -> ClusterStatus:
-        return build_status(get_engine(sim, number), StatusInputs(), sim.node(number).now)
+    def get_status(number: int, *, for_merging: bool = False) -> ClusterStatus:
+        return build_status(get_engine(sim, number), StatusInputs(), sim.node(number).now, for_merging=for_merging)
 
     async def fetch_statuses(names: Collection[str]) -> list[PeerStatus]:
         return [mock.Mock(PeerStatus, status=get_status(int(name[-1]))) for name in names]
@@ -42,7 +43,7 @@ def open_backend(sim: MajoritySim, node: int) -> Iterator[DaemonBackend]:
     backend = DaemonBackend(
         get_engine(sim, node),
         EventLog(machine.name, None, lambda _: None),
-        lambda: get_status(node),
+        partial(get_status, node),
         machine.send_event,
         outputs=unused,
         catalog=unused,

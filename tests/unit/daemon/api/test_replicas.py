@@ -119,7 +119,7 @@ class Cluster:
         backend._engine = self.engine(number)
         backend._event_log = EventLog(self.machine(number).name, None, lambda _: None)
         backend._switchovers = None
-        backend._build_status = lambda: self.status(number)
+        backend._build_status = lambda **options: self.status(number)
         with mock.patch("hbcore.host.clock.now_ns", return_value=self.machine(number).now):
             return backend._make_plan(action, {})[1]
 
