@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
 from msgspec import Struct
 
@@ -104,7 +104,7 @@ def is_link_local(ip: str) -> bool:
     return is_ipv6(ip) and IPv6Address(ip).is_link_local
 
 
-_parse_ip = functools.lru_cache(_CACHE_SIZE)(ip_address)
+parse_ip = functools.lru_cache(_CACHE_SIZE)(ip_address)
 
 
 @functools.lru_cache(_CACHE_SIZE)
@@ -220,7 +220,7 @@ def resolve(
 @functools.lru_cache(_CACHE_SIZE)
 def compute_broadcast(ip: str, prefix: int) -> str:
     """Return the highest address of the subnet, or "" for /31, /32 and IPv6."""
-    return "" if is_ipv6(ip) or prefix > 30 else str(parse_network(ip, prefix).broadcast_address)
+    return "" if is_ipv6(ip) or prefix > 30 else str(IPv4Address(int(parse_ip(ip)) | 0xFFFFFFFF >> prefix))
 
 
 def find_dependents(removed: Iterable[HostAddress], addresses: Iterable[HostAddress]) -> list[HostAddress]:
@@ -242,7 +242,7 @@ def _filter_base_candidates(ip: str, addresses: Iterable[HostAddress]) -> list[H
 def _select_base(
     ip: str, addresses: Iterable[HostAddress], by_index: Mapping[int, HostInterface]
 ) -> HostAddress | None:
-    address = _parse_ip(ip)
+    address = parse_ip(ip)
     matches = [
         a for a in _filter_base_candidates(ip, addresses) if a.prefix < address.max_prefixlen and address in a.network
     ]

@@ -20,7 +20,7 @@ from hbcore.host.net import procfs_net
 from hbcore.host.net.interface_table import InterfaceTable, read_interfaces
 from hbcore.host.net.procfs_net import Subnets, find_subnet_interface
 from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
-from hbcore.host.vip_placement import MAX_LABEL_CHARS, PlacementFailure, VipPlacement, format_names, is_ipv6
+from hbcore.host.vip_placement import MAX_LABEL_CHARS, PlacementFailure, VipPlacement, format_names, is_ipv6, parse_ip
 from hbcore.model.config import Address, ClusterConfig, GroupDef, LinkConfig, Problem
 from hbcore.suggestions import find_closest
 
@@ -138,7 +138,7 @@ class _NetworkChecker:
                 findings.warning(line, "vip-on-lo", ip=ip)
 
     def _find_subnet(self, ip: str, device: str) -> IPv4Network | IPv6Network | None:
-        return next((subnet for subnet, name in self._subnets if name == device and ip_address(ip) in subnet), None)
+        return next((subnet for subnet, name in self._subnets if name == device and parse_ip(ip) in subnet), None)
 
     def _report_missing_interface(self, device: str, line: int, findings: ProblemReport) -> None:
         devices = format_names(sorted(self._host.by_name))

@@ -41,7 +41,8 @@ def find_problems(config: ClusterConfig, config_dir: Path, node: str) -> tuple[P
 def check_disks(groups: Sequence[GroupDef], node: str, skip: Collection[Resource] = ()) -> tuple[Problem, ...]:
     """Report the disks that `node`, which is this host, lacks, except for groups whose resources are all in `skip`."""
     findings = ProblemReport("haresources")
-    checked = [group for group in groups if node in group.prefer and any(item not in skip for item in group.resources)]
+    skipped = set(skip)
+    checked = [group for group in groups if node in group.prefer and not skipped.issuperset(group.resources)]
     required = [disk for disk in iter_required_disks(groups, node) if disk.group in checked]
     visible = [disk for disk in required if os.geteuid() == 0 or not disk.is_volume_group]
 

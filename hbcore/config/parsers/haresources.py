@@ -238,6 +238,7 @@ def _warn_about_ignored_parts(word: ResourceToken, resource: Resource, report: P
         report.warning(word.line, "ip-broadcast-unusual", value=resource.address.broadcast, suggestion=expected)
 
 
+@functools.lru_cache(maxsize=MAX_RESOURCES)  # the old and the new text of a change share nearly all words
 def _parse_resource(word: str) -> Resource | ParseFailure:
     if word[0] in "\"'`" or word[-1] in "\"'`":
         return make_failure("quotes", value=word, suggestion=word.strip("\"'`") or "an unquoted value")

@@ -141,8 +141,8 @@ def iter_lines(
             yield ConfigLine(number, "", raw, invalid=True)
             continue
         option = body.partition("=")[0].strip(BLANKS)
-        is_literal = is_free_text(option) or is_secret_name(option)
-        if quoted and not is_literal and (pasted := find_pasted(body)) and pasted.code != NOT_UTF8:
+        is_checked = quoted and not (is_free_text(option) or is_secret_name(option))
+        if is_checked and (pasted := find_pasted(body)) and pasted.code != NOT_UTF8:
             report.refuse(number, "pasted-value", option=option, **pasted.args)
         yield ConfigLine(number, body.strip(BLANKS), raw, comment if mark else None)
 

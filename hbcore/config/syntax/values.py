@@ -33,6 +33,7 @@ _CRM_UNITS_S = {
     **dict.fromkeys(("d", "day", "days"), 86400),
 }
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9._-]*[a-z0-9])?")
+_DOTTED_QUAD = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9}){3}")
 _DEVICE_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 
 # The service that is assumed for a port if ldirectord.cf does not specify one.
@@ -151,7 +152,7 @@ def parse_int(word: str, low: int, high: int, option: str = "") -> int | ParseFa
 def parse_ipv4(word: str) -> str | ParseFailure:
     """Parse a dotted quad. Leading zeros are rejected, because some tools read 010 as 8 and others as 10."""
     parts = word.split(".")
-    if len(parts) != 4 or not all(re.fullmatch(r"[0-9]{1,9}", p) for p in parts):
+    if _DOTTED_QUAD.fullmatch(word) is None:
         if is_ipv6(word):
             return make_failure("ipv6-unsupported", value=word)
         if re.fullmatch(r"[0-9.]+", word):
@@ -180,10 +181,10 @@ def parse_host_ipv4(word: str) -> str | ParseFailure:
     parsed = parse_ipv4(word)
     if isinstance(parsed, ParseFailure):
         return parsed
-    address = ipaddress.IPv4Address(parsed)
-    if address.is_multicast:
+    first_octet = int(parsed.partition(".")[0])  # RFC 6890; `ipaddress` would triple the time for each address
+    if 224 <= first_octet < 240:
         return make_failure("ipv4-multicast", value=word)
-    if address.is_loopback or int(address) >> 24 in (0, 255) or address.is_reserved:
+    if first_octet in (0, 127) or first_octet >= 240:
         return make_failure("address-not-host", value=word)
     return parsed
 
