@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Protocol, TypeVar
@@ -24,7 +25,7 @@ from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.paths import get_config_dir, get_runtime_dir
 
-LOCAL_POLL_INTERVAL_S = 0.01
+PROGRESS_INTERVAL_S = 0.1  # how often the log of a local job is read until it ends
 MAX_PLAN_AGE_S = 0.1  # enough to print the preview, unless the output is blocked
 IDLE_CHECK_S = 1.0  # a connection that was unused for this long is tested before the next request
 
@@ -92,14 +93,17 @@ class LocalChannel:
         offset = 0
         with _report_interruption(on_progress):
             start_job(job_id, request, context, base, self._take_plan(request, context))
+            waiter = threading.Thread(target=logs.await_end, args=[job_id], daemon=True)
+            waiter.start()
             while True:
                 status = logs.read(job_id, offset)
                 offset += len(status.progress)
                 for message in status.progress:
                     on_progress(message)
                 if status.result is not None:
+                    waiter.join()  # the next change forks, which is unsafe while a thread runs
                     return status.result
-                time.sleep(LOCAL_POLL_INTERVAL_S)
+                waiter.join(PROGRESS_INTERVAL_S)
 
 
 class RemoteChannel:

@@ -101,6 +101,12 @@ class JobLogs:
                 return JobStatus(job_id=job_id, progress=progress[offset:], result=result)
         raise ControlError("no-such-job")
 
+    def await_end(self, job_id: str) -> None:
+        """Block until the job has ended. Return at once if it is unknown."""
+        for directory in filter(_is_private, self._directories):
+            with contextlib.suppress(OSError), (directory / job_id).open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH)
+
 
 def _create_log(path: Path) -> JobLogWriter | None:
     directory_fd = os.open(path.parent, os.O_RDONLY)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -40,6 +41,19 @@ def create(logs: JobLogs, number: int) -> JobLogWriter:
     log = logs.create(f"{number:016x}")
     assert log is not None
     return log
+
+
+def test_wait_ends_with_the_job_and_does_not_make_it_look_alive(tmp_path: Path) -> None:
+    logs, job_id = JobLogs(tmp_path / "run"), f"{1:016x}"
+    logs.await_end(job_id)  # an unknown job
+    log = create(logs, 1)
+    waiter = threading.Thread(target=logs.await_end, args=[job_id], daemon=True)
+    waiter.start()
+    waiter.join(0.05)
+    assert waiter.is_alive() and logs.read(job_id).result is None
+    os.close(log.fd)
+    waiter.join()
+    assert logs.read(job_id).result is not None
 
 
 def test_job_is_running_until_its_result_or_its_death(tmp_path: Path) -> None:
