@@ -3,6 +3,9 @@
 A recording is a gzip stream with one JSON value per line: a `RecordingHeader` with a checkpoint of the engine, then one
 `RecordedStep` per step. Events and effects are JSON objects with their `tag` under the key "type".
 
+A peer's report rarely changes, but is nearly all of each heartbeat. If it equals that peer's previous one in the file,
+it is left empty, and the step lists the event's index under the key "repeated".
+
 The checkpoint and the events belong to the engine that wrote them, and another release may be unable to replay them.
 FORMAT_VERSION therefore covers only the header and `DecisionStep`, which is the part of a step that tells an operator
 what happened. Every later release can read that.
@@ -25,10 +28,12 @@ from typing import Any, BinaryIO
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.model import stored_format
 from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunHook, RunOperation, Shutdown, WriteRecord
-from hbcore.model.events import Event
+from hbcore.model.events import Event, HeartbeatReceived
+from hbcore.model.heartbeat import MAX_NODES, NodeReport
 from hbcore.model.stored_format import Migrations
 
 FORMAT_VERSION = 1
@@ -115,6 +120,7 @@ class _RawStep(Struct):
     events: list[Event]
     effects: list[msgspec.Raw]
     failure: str = ""
+    repeated: frozenset[int] = frozenset()
 
 
 _effect_decoder: msgspec.json.Decoder[Effect] = msgspec.json.Decoder(Effect)
@@ -130,6 +136,10 @@ def _encode_text(value: object) -> str:
 _encoder = msgspec.json.Encoder(enc_hook=_encode_text)
 
 
+def _replace_report(event: HeartbeatReceived, report: NodeReport) -> HeartbeatReceived:
+    return replace(event, heartbeat=replace(event.heartbeat, report=report))
+
+
 # -- Writing -----------------------------------------------------------------------------------------------------------
 
 
@@ -143,6 +153,7 @@ class RecordingEncoder:
         self.size = 0
         self._compressor = zlib.compressobj(6, zlib.DEFLATED, GZIP_WBITS)
         self._salt = salt or os.urandom(16)
+        self._reports: dict[int, NodeReport] = {}  # the latest, by node number
 
     def encode(self, items: Sequence[RecordingHeader | RecordedStep]) -> bytes:
         """Return the bytes to append to the file. They are flushed, so the file is readable up to their end."""
@@ -162,8 +173,18 @@ class RecordingEncoder:
             else effect
             for effect in item.effects
         ]
-        line = {"at_ns": item.at_ns, "events": item.events, "effects": effects}
-        return _encoder.encode(line | {"failure": item.failure} if item.failure else line)
+        events = list(item.events)
+        repeated = []
+        for index, event in enumerate(item.events):
+            if isinstance(event, HeartbeatReceived):
+                heartbeat = event.heartbeat
+                if self._reports.get(heartbeat.header.node) == heartbeat.report:
+                    events[index] = _replace_report(event, NodeReport())
+                    repeated.append(index)
+                self._reports[heartbeat.header.node] = heartbeat.report
+        line = {"at_ns": item.at_ns, "events": events, "effects": effects}
+        optional = {"failure": item.failure, "repeated": repeated}
+        return _encoder.encode(line | {key: value for key, value in optional.items() if value})
 
     def _encode_redacted(self, item: object) -> bytes:
         redacted = json.loads(_encoder.encode(item), object_hook=partial(_redact_object, self._salt))
@@ -178,7 +199,10 @@ def _redact_object(salt: bytes, fields: dict[str, Any]) -> dict[str, Any]:
         fields["command"] = _hash_value(salt, fields["command"])
     elif "fall" in fields and "target" in fields:  # a health check
         fields["target"] = _hash_value(salt, fields["target"])
-    return fields | {name: [] for name in REDACTED_KEYS if name in fields}
+    for name in REDACTED_KEYS:
+        if name in fields:
+            fields[name] = []
+    return fields
 
 
 def _hash_value(salt: bytes, value: object) -> str:
@@ -196,7 +220,7 @@ def read_recording(path: Path) -> tuple[RecordingHeader, Iterator[RecordedStep]]
         InvalidRecordingError: The file is invalid. The iterator can raise both exceptions too.
     """
     lines = _read_lines(path)
-    return _decode_header(next(lines, b"")), map(_decode_step, lines)
+    return _decode_header(next(lines, b"")), map(partial(_decode_step, {}), lines)
 
 
 def read_decisions(path: Path) -> Iterator[DecisionStep]:
@@ -240,12 +264,24 @@ def has_header(path: Path) -> bool:
         return True  # the file has content, and `read_recording` will report what is wrong
 
 
-def _decode_step(data: bytes) -> RecordedStep:
+def _decode_step(reports: dict[int, NodeReport], data: bytes) -> RecordedStep:
+    """Decode the next step of a file. `reports` has the latest report by node number, and is updated."""
     try:
         line = msgspec.json.decode(data, type=_RawStep)
-        return RecordedStep(line.at_ns, line.events, [_decode_effect(raw) for raw in line.effects], line.failure)
+        effects = [_decode_effect(raw) for raw in line.effects]
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise InvalidRecordingError(str(error)) from None
+    for index, event in enumerate(line.events):
+        if not isinstance(event, HeartbeatReceived):
+            continue
+        node = event.heartbeat.header.node
+        if index in line.repeated:
+            if node not in reports:
+                raise InvalidRecordingError("no earlier report")
+            line.events[index] = _replace_report(event, reports[node])
+        elif 0 <= node < MAX_NODES:  # bounds the memory
+            reports[node] = event.heartbeat.report
+    return RecordedStep(line.at_ns, line.events, effects, line.failure)
 
 
 def _decode_effect(raw: msgspec.Raw) -> Any:

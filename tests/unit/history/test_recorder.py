@@ -9,13 +9,14 @@ import threading
 import zlib
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.replay import replay_recording
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
-from hbcore.history.recording_format import GZIP_WBITS, read_recording
+from hbcore.history.recording_format import GZIP_WBITS, RecordedStep, RecordingEncoder, RecordingHeader, read_recording
 from hbcore.history.recording_retention import FILE_DURATION_S, RETENTION_S, RecordingFile, select_for_deletion
 from hbcore.model.config import (
     SECOND,
@@ -97,6 +98,22 @@ def test_step_that_crashed_the_daemon_is_recorded(tmp_path: Path) -> None:
     (path,) = recording_paths(tmp_path)
     replay = replay_recording(path)
     assert replay.is_identical and replay.decisions[-1].text == "hbcored failed: IndexError"
+
+
+def test_unchanged_report_is_written_once_and_read_back_for_each_heartbeat(tmp_path: Path) -> None:
+    def receive(node: int, release: str) -> HeartbeatReceived:
+        header = HeartbeatHeader(b"", node, 1, 1, 1, 1)
+        return HeartbeatReceived("eth0", START_NS, Heartbeat(header, NodeReport(release=release)))
+
+    steps = [
+        RecordedStep(START_NS, [receive(0, "old"), receive(1, "other"), Tick(), receive(0, "old")], []),
+        RecordedStep(START_NS, [receive(1, "other"), receive(0, "new"), receive(0, ""), receive(0, "")], []),
+        RecordedStep(START_NS, [receive(0, "old"), receive(1, "other")], []),
+    ]
+    data = RecordingEncoder().encode([RecordingHeader("", "", 0, msgspec.Raw(b"{}")), *steps])
+    (tmp_path / "recording").write_bytes(data)
+    assert list(read_recording(tmp_path / "recording")[1]) == steps
+    assert zlib.decompressobj(GZIP_WBITS).decompress(data).count(b'"other"') == 1
 
 
 def test_write_error_does_not_stop_the_engine_and_recording_resumes(tmp_path: Path) -> None:
