@@ -21,7 +21,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.analysis.history_summary import extract_events, is_requested, merge_summaries, summarize_segment
+from hbcore.api.analysis.history_summary import extract_events, make_event_selector, merge_summaries, summarize_segment
 from hbcore.api.schema.events import (
     ArchiveName,
     ArchivePage,
@@ -169,6 +169,7 @@ class Archive:
         summaries: list[HistorySummary] = []
         events: list[ClusterEvent] = []
         unread = [*self._unread]
+        is_requested = make_event_selector(params)
         cursor, read_bytes = before, 0
         for file in sorted(files, key=lambda file: file.since, reverse=True):
             if file.since >= before or file.until < params.since:
@@ -179,7 +180,7 @@ class Archive:
             try:
                 if isinstance(file, _ArchiveFile):
                     read_bytes += file.size if params.with_events else file.header_size
-                    summary, found = _read_file(file, params) if params.with_events else (file.header.summary, [])
+                    summary, found = _read_file(file, is_requested) if params.with_events else (file.header.summary, [])
                 elif records.is_newer_file(file.path):
                     unread.append(str(file.path))
                     continue
@@ -188,7 +189,7 @@ class Archive:
                     segment = segments.read_file(file, node, is_open=file.path == open_path)
                     summary = summarize_segment(segment, self.name)
                     found = extract_events(segment, self.name) if params.with_events else []
-                    found = [event for event in found if is_requested(params, event.at, event.node)]
+                    found = [event for event in found if is_requested(event.at, event.node)]
             except OSError:
                 unread.append(str(file.path))
                 continue
@@ -219,11 +220,11 @@ def _open_file(path: Path, size: int) -> _ArchiveFile:
     return _ArchiveFile(path, size, header, len(line))
 
 
-def _read_file(file: _ArchiveFile, params: ArchiveParams) -> tuple[HistorySummary, list[ClusterEvent]]:
-    """Return a file's summary, with any damage to its events added, and the events that `params` requests."""
+def _read_file(file: _ArchiveFile, select: records.EventSelector) -> tuple[HistorySummary, list[ClusterEvent]]:
+    """Return a file's summary, with any damage to its events added, and the events that `select` accepts."""
     lines = [line for line in file.path.read_bytes().split(b"\n")[1:] if line]
     span = Period(file.since, file.until)
-    intact, damaged = records.read_records(lines, span, lambda at, node: is_requested(params, at, node))
+    intact, damaged = records.read_records(lines, span, select)
     if (absent := file.header.count - len(lines)) > 0:  # they were cut off, or their newlines were overwritten
         first = damaged[0] if damaged else DamagedRecords(since=file.since, until=file.until, count=0)
         damaged[:1] = [replace(first, count=first.count + absent)]

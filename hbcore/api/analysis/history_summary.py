@@ -6,7 +6,9 @@ The functions are pure, and times are Unix seconds by the clock of the segment's
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from bisect import bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import starmap
 
 from hbcore.api.analysis.clocks import find_clock_evidence
 from hbcore.api.analysis.outages import is_outage_event
@@ -36,9 +38,19 @@ def extract_events(segment: HistorySegment, archive: ArchiveName) -> list[Cluste
     return [event for event in events if is_outage_event(event) or (event.node, event.id) in evidence]
 
 
-def is_requested(params: ArchiveParams, at: float, node: str) -> bool:
-    """True if a query asks for an event with this time and node."""
-    return at >= params.since and not any(since <= at <= until for since, until in params.omit.get(node, ()))
+def make_event_selector(params: ArchiveParams) -> Callable[[float, str], bool]:
+    """Return a predicate that is true if the query asks for an event with a given time and node.
+
+    It searches by bisection, because both the events and the omitted periods grow with the length of the history.
+    """
+    omitted = {node: merge_periods(starmap(Period, periods)) for node, periods in params.omit.items()}
+    beginnings = {node: [period.since for period in periods] for node, periods in omitted.items()}
+
+    def is_requested(at: float, node: str) -> bool:
+        earlier_count = bisect_right(beginnings.get(node, ()), at)
+        return at >= params.since and not (earlier_count and at <= omitted[node][earlier_count - 1].until)
+
+    return is_requested
 
 
 def summarize_segment(segment: HistorySegment, archive: ArchiveName) -> HistorySummary:
@@ -110,10 +122,11 @@ def convert_to_page(segment: HistorySegment, params: ArchiveParams) -> ArchivePa
     """Return a segment as a page of an archive. Its cursor is the time at which to ask for the previous segment."""
     events = extract_events(segment, params.archive) if params.with_events else []
     began_at = segment.records[0].at if segment.records else params.before or segment.now
+    is_requested = make_event_selector(params)
     return ArchivePage(
         now=segment.now,
         summary=summarize_segment(segment, params.archive),
-        events=[event for event in events if is_requested(params, event.at, event.node)],
+        events=[event for event in events if is_requested(event.at, event.node)],
         cursor=segment.previous_start,
         earlier_until=None if segment.previous_start is None else began_at,
     )

@@ -446,6 +446,7 @@ class _Replay:
         self._fence_steps: dict[str, dict[StepKind, OutageStep]] = {}  # the latest of each kind, by node
         self._boots: dict[str, OutageStep] = {}  # the latest, by node
         self._switchovers: list[ClusterEvent] = []
+        self._has_omissions = False  # until then, a start need not search the histories of all groups
 
     def convert_events(self, events: Iterable[ClusterEvent]) -> Iterator[OutageStep]:
         """Yield the steps that the events imply, and note the names by which they refer to groups."""
@@ -478,6 +479,7 @@ class _Replay:
             step = replace(step, reason="switchover")
         if step.group:
             self._add_group_step(self._get_history(step), step)
+            self._has_omissions |= step.reason == "omitted"
         elif step.kind == "lost":
             if loss is None or loss.rejoined_at is not None:
                 self._losses[step.node, step.peer] = _Loss(step)
@@ -501,7 +503,7 @@ class _Replay:
         A new first resource gives a group's events another subject while it is omitted. Its `id` shows that it is the
         same group, and so does its name, which is all that the events of 1.0.0 have.
         """
-        if step.title and step.kind in ("running", "start-failed"):
+        if self._has_omissions and step.title and step.kind in ("running", "start-failed"):
             for group, history in self._histories.items():
                 omissions = (item for item in history.steps if item.reason == "omitted")
                 if any(item.title == step.title or "" != item.identity == step.identity for item in omissions):
