@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
 
 from msgspec import Struct
 
@@ -220,7 +220,7 @@ def resolve(
 @functools.lru_cache(_CACHE_SIZE)
 def compute_broadcast(ip: str, prefix: int) -> str:
     """Return the highest address of the subnet, or "" for /31, /32 and IPv6."""
-    return "" if is_ipv6(ip) or prefix > 30 else str(IPv4Address(int(parse_ip(ip)) | 0xFFFFFFFF >> prefix))
+    return "" if is_ipv6(ip) or prefix > 30 else str(parse_network(ip, prefix).broadcast_address)
 
 
 def find_dependents(removed: Iterable[HostAddress], addresses: Iterable[HostAddress]) -> list[HostAddress]:

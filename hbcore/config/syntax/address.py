@@ -143,9 +143,10 @@ def _make_prefix_failure(word: str) -> ParseFailure:
 def _validate_in_subnet(address: Address) -> Address | ParseFailure:
     if address.prefix is None or address.prefix > 30:
         return address
-    host_mask = (1 << (32 - address.prefix)) - 1
-    host_bits = int.from_bytes(map(int, address.ip.split("."))) & host_mask
-    if host_bits not in (0, host_mask):
-        return address
     net = ipaddress.IPv4Network((address.ip, address.prefix), strict=False)
-    return make_failure("ip-is-broadcast" if host_bits else "ip-is-network", ip=address.ip, net=net)
+    ip = ipaddress.IPv4Address(address.ip)
+    if ip == net.broadcast_address:
+        return make_failure("ip-is-broadcast", ip=ip, net=net)
+    if ip == net.network_address:
+        return make_failure("ip-is-network", ip=ip, net=net)
+    return address

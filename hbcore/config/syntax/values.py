@@ -181,10 +181,10 @@ def parse_host_ipv4(word: str) -> str | ParseFailure:
     parsed = parse_ipv4(word)
     if isinstance(parsed, ParseFailure):
         return parsed
-    first_octet = int(parsed.partition(".")[0])  # RFC 6890; `ipaddress` would triple the time for each address
-    if 224 <= first_octet < 240:
+    address = ipaddress.IPv4Address(parsed)
+    if address.is_multicast:
         return make_failure("ipv4-multicast", value=word)
-    if first_octet in (0, 127) or first_octet >= 240:
+    if address.is_loopback or int(address) >> 24 in (0, 255) or address.is_reserved:
         return make_failure("address-not-host", value=word)
     return parsed
 

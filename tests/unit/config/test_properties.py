@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import re
-from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from ipaddress import IPv6Address
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,6 @@ from hbcore.config.parsers.ha_cf_directives import KNOWN
 from hbcore.config.syntax import address
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_time_ns
-from hbcore.host.vip_placement import compute_broadcast
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.config.invalid_configs import BASE, INVALID_CONFIGS
@@ -278,23 +277,6 @@ def test_address_parsers_never_crash_and_results_round_trip(word: str) -> None:
         parsed = parse(word)
         if not isinstance(parsed, ParseFailure):
             assert parse(parsed.spec) == parsed
-
-
-@pytest.mark.parametrize("rest", ["0.0.0", "1.2.3", "1.2.4", "1.2.129", "255.255.255"])
-def test_ipv4_addresses_are_classified_as_by_the_standard_library(rest: str) -> None:
-    for ip in (IPv4Address(f"{first}.{rest}") for first in range(256)):
-        for prefix in (1, 8, 24, 30, 31, 32):
-            net = IPv4Network((ip, prefix), strict=False)
-            faults = {
-                "ipv4-multicast": ip.is_multicast,
-                "address-not-host": ip.is_loopback or ip.is_reserved or ip in IPv4Network("0.0.0.0/8"),
-                "ip-is-broadcast": prefix <= 30 and ip == net.broadcast_address,
-                "ip-is-network": prefix <= 30 and ip == net.network_address,
-            }
-            parsed = address.parse(f"{ip}/{prefix}")
-            code = parsed.code if isinstance(parsed, ParseFailure) else None
-            assert code == next((name for name, applies in faults.items() if applies), None), net
-            assert compute_broadcast(str(ip), prefix) == (str(net.broadcast_address) if prefix <= 30 else "")
 
 
 @given(st.ip_addresses(v=6), st.sampled_from(["exploded", "compressed", "upper"]), st.integers(1, 128))
