@@ -15,7 +15,9 @@ from tests.support.sim.cluster.world import SimWorld
 FENCED = "cluster drbd\nwith fencing\nwithout failback\n"
 
 
-def run(text: str, *, protected: tuple[bool, bool] = (True, True), dead_node: str = "") -> SimWorld:
+def run(
+    text: str, *, protected: tuple[bool, bool] = (True, True), dead_node: str = "", trusts_arp: bool = True
+) -> SimWorld:
     """Run a scenario. `dead_node` does not boot again after its first seconds."""
 
     def prepare(world: SimWorld) -> None:
@@ -24,7 +26,7 @@ def run(text: str, *, protected: tuple[bool, bool] = (True, True), dead_node: st
             world.schedule(SECOND, partial(setattr, machine, "can_boot", machine.name != dead_node))
 
     plan, seconds = scenario_file.parse_scenario(FENCED + text)
-    plan = replace(plan, config=replace(plan.config, timing=replication_scenario.TIMING))
+    plan = replace(plan, config=replace(plan.config, timing=replication_scenario.TIMING, trusts_arp=trusts_arp))
     return scenario_file.run_scenario(plan, seconds, on_start=prepare)[0]
 
 
@@ -79,9 +81,15 @@ def test_replica_that_has_not_noticed_the_disconnection_is_not_promoted(protecte
     assert not world.checker.counts["DRBD promotions without the peer"]
 
 
-@pytest.mark.parametrize(("delay_s", "fence_count"), [(8, 0), pytest.param(50, 1, marks=pytest.mark.slow)])
-def test_booting_node_that_has_resynced_its_peer_gets_time_to_start_hbcored(delay_s: int, fence_count: int) -> None:
+@pytest.mark.parametrize(
+    ("delay_s", "trusts_arp", "fence_count"),
+    [(8, True, 0), *(pytest.param(*case, marks=pytest.mark.slow) for case in ((50, True, 0), (50, False, 1)))],
+)
+def test_booting_node_that_has_resynced_its_peer_gets_time_to_start_hbcored(
+    delay_s: int, trusts_arp: bool, fence_count: int
+) -> None:
+    """The time is limited only if ARP is untrusted, because a pair otherwise fences no host that answers."""
     faults = f"2.0 replication for 14\n14.0 power node1 for 4\n18.1 kill-hbcored node1 for {delay_s}\n"
-    world = run(f"{faults}ends {60 if fence_count else 32}")
+    world = run(f"{faults}ends {60 if fence_count else delay_s + 24}", trusts_arp=trusts_arp)
     assert is_written_to(world) and not list_violations(world)
     assert world.checker.counts["powered off by fencing"] == fence_count
