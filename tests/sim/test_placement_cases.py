@@ -60,7 +60,7 @@ def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exc
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_group_does_not_fail_back_while_its_rival_restarts_there(nodes: int) -> None:
-    case, rival, group = _damp_failback_of_rival(nodes, exclusive=False)
+    case, rival, _ = _damp_failback_of_rival(nodes, exclusive=False)
     case.settle()
     case.world.run(30)
     locations, owner = case.locate(), case.world.machines[1]

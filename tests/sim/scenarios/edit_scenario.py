@@ -555,7 +555,8 @@ class EditScenario:
             self.apply(chosen, chosen.files, force=True)
         elif (first := self.servers[0]).machine.omitted_groups and self.rng.chance(0.5):
             # This ends an interrupted move. Like `Changeset.needs_commit`, it goes by the committed version.
-            if first.machine.config.version == first.head.ref or first.has_edits:
+            needs_commit = first.machine.config.version == first.head.ref or first.has_edits
+            if needs_commit:
                 self.apply(first, first.files)
 
     def _has_converged(self) -> bool:
