@@ -223,9 +223,17 @@ class Changeset(Struct, frozen=True):
         if self.rollout is not None and self.needs_admission:
             proposed = msgspec.structs.replace(self._propose_groups(), is_preview=is_preview)
             self.rollout.forecast(proposed, wait=True, admit_only=True)
-        elif self.is_structural and (daemon := find_daemon(self.store.config_dir)):
+        elif (self.is_structural or self._ends_manual_failover()) and (daemon := find_daemon(self.store.config_dir)):
             proposed = msgspec.structs.replace(self._propose_groups(), local_only=True, parent=None)
             daemon.forecast(proposed, wait=True, admit_only=True)
+
+    def _ends_manual_failover(self) -> bool:
+        """True if the change may free a group from its home, which only the daemon can judge."""
+        before, after = (
+            {group.name for group in parse_draft(files).groups if group.has_manual_failover}
+            for files in (self.before, self.after)
+        )
+        return not before <= after
 
     def _propose_groups(self) -> ProposedGroups:
         config = parse_draft(self.after)

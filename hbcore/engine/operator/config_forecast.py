@@ -85,6 +85,7 @@ def require_admission(state: EngineState, proposed: ProposedGroups, now_ns: int)
         state,
         proposed.groups,
         now_ns,
+        auto_failback=proposed.auto_failback,
         superseded=proposed.superseded,
         local_only=proposed.local_only,
         is_preview=proposed.is_preview,

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.engine.membership import off
 from hbcore.engine.policy import dependents, exclusion, home, moves
@@ -17,7 +18,7 @@ from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
 from hbcore.model.group_change import causes_restart, has_same_resources, is_structural, list_concerned_groups
-from hbcore.model.group_identity import find_edit_conflict
+from hbcore.model.group_identity import find_edit_conflict, find_predecessors
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # These refusals may end with the next heartbeat, so a command waits briefly before it reports one.
@@ -51,6 +52,7 @@ def find_refusal(
     groups: Sequence[GroupDef],
     now_ns: int,
     *,
+    auto_failback: bool | None = None,
     superseded: Collection[ConfigVersion] = (),
     local_only: bool = False,
     is_preview: bool = False,
@@ -61,6 +63,7 @@ def find_refusal(
         state: The state of the node that makes the change.
         groups: All groups of the new version.
         now_ns: The current time.
+        auto_failback: That setting in the new version; None if it is unchanged.
         superseded: The diverged versions that the change replaces too. A peer may have applied one of them instead.
             Their groups are unknown here, so the change counts as structural.
         local_only: Judge only this node, because each of the others either judges the same files itself, or is
@@ -71,7 +74,7 @@ def find_refusal(
         return Refusal("group-in-maintenance", {"group": name})
     if conflict := find_edit_conflict(state.config.groups, groups, state.overrides.all()):
         return Refusal(*conflict)
-    if refusal := _check_ended_homes(state, groups, now_ns):
+    if refusal := _check_ended_homes(state, groups, auto_failback, now_ns):
         return refusal
     if not superseded and not is_structural(state.config.groups, groups):
         return None
@@ -100,26 +103,39 @@ def find_refusal(
     return None
 
 
-def _check_ended_homes(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> Refusal | None:
-    """Refuse to end a group's manual failover if it would then fail over or fail back.
+def _check_ended_homes(
+    state: EngineState, groups: Sequence[GroupDef], auto_failback: bool | None, now_ns: int
+) -> Refusal | None:
+    """Refuse to end a group's manual failover if it would then fail over, fail back, or follow another group.
 
     A rollback can do that by accident, and the other node's data may be old. Only a move may choose that node.
     """
+    config = state.config if auto_failback is None else replace(state.config, auto_failback=auto_failback)
     new = {definition.name: definition for definition in groups}
-    for group in state.groups.values():
-        primary = new.get(group.name)
-        if primary is None or primary.has_manual_failover or not home.is_bound(state, group):
+    predecessors = find_predecessors(state.config.groups, groups, state.overrides.all())
+    for name, old_name in predecessors.items():  # the same change may replace the first resource
+        group, primary = state.groups[old_name], new[name]
+        if primary.has_manual_failover or not home.is_bound(state, group):
             continue
         node = home.find_home(state, group, now_ns)
-        if not node or not state.is_wanted(group.name):
+        if not node or not state.is_wanted(old_name):
             continue
         while primary.runs_with:
             primary = new[primary.runs_with[0]]
-        is_first = node == (state.pinned_node(primary.name) or primary.prefer[0])
-        fails_back = state.config.has_auto_failback(primary) and not is_first
-        if fails_back or state.running_node(group.name, now_ns) != node:
+        leader = predecessors.get(primary.name, "")
+        is_first = node == (state.pinned_node(leader) or primary.prefer[0])
+        fails_back = config.has_auto_failback(primary) and not is_first
+        stays = all(item and _is_kept_on(state, groups, item, node, now_ns) for item in (old_name, leader))
+        if fails_back or not stays:
             return Refusal(UNBINDS_HOME, {"group": group.definition.display_name, "node": node})
     return None
+
+
+def _is_kept_on(state: EngineState, groups: Sequence[GroupDef], name: str, node: str, now_ns: int) -> bool:
+    """True if the group runs on `node`, or this very change has stopped it and that node can take it back."""
+    if any(map(state.is_omitted, state.groups)) and name in moves.list_interrupted(state, groups):
+        return node not in state.absent_nodes(now_ns)
+    return state.running_node(name, now_ns) == node
 
 
 def _check_stoppable(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> Refusal | None:

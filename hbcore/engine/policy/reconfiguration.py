@@ -56,7 +56,10 @@ def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: i
 
     They must be admitted like any change, and must neither stop nor lock out a running exclusive resource.
     """
-    if refusal := admission.find_refusal(state, proposed.groups, now_ns, local_only=True):
+    refusal = admission.find_refusal(
+        state, proposed.groups, now_ns, auto_failback=proposed.auto_failback, local_only=True
+    )
+    if refusal:
         return refusal
     definitions = {group.name: group for group in proposed.groups}
     interrupted = moves.list_interrupted(state, proposed.groups)

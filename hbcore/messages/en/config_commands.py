@@ -134,8 +134,8 @@ MESSAGES: dict[str, str] = {
     "change-drops-home": "{node} is the home of {group}, and must remain among its nodes. Move the group first: "
     "`hbctl group move {group} NODE`.",
     "change-unbinds-home": "without manual failover, {group} could leave its home, {node}, for a node with older data. "
-    "To let it leave, first run `hbctl group move {group} NODE`. To keep it there, it must be running, and have "
-    "`--failback manual` or prefer that node.",
+    "To let {group} leave {node}, first run `hbctl group move {group} NODE`. To keep it there, it must be running, and "
+    "have `--failback manual` or prefer that node.",
     "change-drops-replica": "{node} has a DRBD replica of {group}, and must remain among its nodes. To use another "
     "machine, run `hbctl node replace`.",
     "change-not-omitted": "{group} could start during this change. Repeat the command.",

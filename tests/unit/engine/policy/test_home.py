@@ -17,6 +17,7 @@ from hbcore.model.commands import Command, CommandRefusedError, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
 from hbcore.model.events import StateConfirmed
+from hbcore.model.omission import derive_omissions
 from hbcore.model.override import HomeOverride
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
@@ -539,3 +540,54 @@ def test_change_that_ends_manual_failover_must_leave_the_group_on_its_home(nodes
     assert find_refusal(failback=False) == admission.UNBINDS_HOME
     command(sim, 1, "group-stop")
     assert find_refusal(failback=True) == ""
+
+
+@pytest.mark.parametrize("auto_failback", [True, False])
+def test_end_of_manual_failover_is_judged_by_the_new_auto_failback(auto_failback: bool) -> None:
+    sim = start_on_node2(2)
+    command(sim, 1, "group-unpin")
+    state = get_engine(sim, 1).state
+    state.extend_steady_state(sim.node(1).now)
+    state.config = replace(state.config, auto_failback=not auto_failback)
+    groups = tuple(replace(group, takeover_delay_ns=0, failback=None) for group in state.config.groups)
+    proposed = replace(state.config, groups=groups, auto_failback=auto_failback)
+    refusal = find_proposal_refusal(state, proposed, sim.node(1).now)
+    assert (refusal.code if refusal else "") == (admission.UNBINDS_HOME if auto_failback else "")
+
+
+def test_end_of_manual_failover_must_not_make_the_group_follow_another_off_its_home() -> None:
+    sim = MajoritySim(build_config(2, groups=2))
+    sim.run(1)
+    command(sim, 1, "group-move", "node2")
+    command(sim, 1, "group-move", "node1", APP)
+    assert (sim.owners(WEB), sim.owners(APP)) == (["node2"], ["node1"])
+    state = get_engine(sim, 1).state
+    state.extend_steady_state(sim.node(1).now)
+    web, app = state.config.groups
+    follower = replace(web, takeover_delay_ns=0, runs_with=(APP,))
+    refusal = admission.find_refusal(state, [follower, app], sim.node(1).now)
+    assert refusal is not None and refusal.code == admission.UNBINDS_HOME
+
+
+def test_end_of_manual_failover_is_noticed_under_a_new_first_resource() -> None:
+    sim = start_on_node2(2)
+    command(sim, 1, "group-unpin")
+    state = get_engine(sim, 1).state
+    state.extend_steady_state(sim.node(1).now)
+    renamed = replace(state.config.groups[0], name="other", id=WEB, takeover_delay_ns=0, failback=True)
+    refusal = admission.find_refusal(state, [renamed], sim.node(1).now, is_preview=True)
+    assert refusal is not None and refusal.code == admission.UNBINDS_HOME
+
+
+def test_second_version_may_end_manual_failover_although_the_first_has_stopped_the_group() -> None:
+    sim = start_on_node2(2)
+    config = sim.world.config
+    version = ConfigVersion(config.version.number + 1, config.version.digest)
+    for machine in sim.world.machines:
+        assert machine.load_config(replace(config, version=version, overrides=derive_omissions(version, [WEB], ())))
+    sim.run(3)
+    assert sim.owners() == []
+    state = get_engine(sim, 1).state
+    state.extend_steady_state(sim.node(1).now)
+    edited = replace(config.groups[0], exclusive=True, takeover_delay_ns=0, failback=False)
+    assert admission.find_refusal(state, [edited], sim.node(1).now) is None
