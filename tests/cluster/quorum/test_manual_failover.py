@@ -98,3 +98,15 @@ def test_database_of_a_missing_owner_waits_for_a_command() -> None:
         result = c.hbctl("node3", "group", "move", VIP, "node1", "--yes")
         assert result.code == 0, result
         c.wait_serving("node1")
+
+
+@pytest.mark.slow
+def test_end_of_manual_failover_does_not_move_the_database() -> None:
+    with start_on_node2(PAIR) as c:
+        edit = ("group", "edit", VIP, "--failover", "auto", "--yes")
+        for options in ((), ("--local",)):
+            result = c.hbctl("node1", *edit, "--failback", "auto", *options)
+            assert result.code == 1 and "could leave its home, node2" in result.err, result
+        assert c.hbctl("node1", *edit).code == 0
+        c.wait_healthy()
+        assert c.starts() == ["node1", "node2"]
