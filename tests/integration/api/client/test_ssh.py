@@ -443,7 +443,7 @@ async def test_unreachable_host_is_handed_over_only_if_ssh_has_another_route(pla
             place.config.write_text(f"{shared}\n{place.config.read_text()}")
             assert await _connects()
         finally:
-            master.terminate()
+            master.kill()  # ssh does not always exit on SIGTERM, and the block waits for it
 
 
 # -- ssh_config --------------------------------------------------------------------------------------------------------
