@@ -83,7 +83,7 @@ async def examine_cluster(model: AppModel, on_examined: Callable[[str], object])
 async def _await_client(model: AppModel, node: NodeStatus) -> ApiClient | None:
     """Return a connection to the node. If the node is in contact and the TUI is still connecting, wait for that.
 
-    Without a connection the caller falls back to SSH between the nodes. If a firewall drops that traffic, the attempt
+    Without a connection, the caller uses SSH between the nodes. If a firewall drops that traffic, the attempt
     fails only after 30 seconds, and the node is not examined.
     """
 

@@ -132,7 +132,7 @@ def _check_ended_homes(
 
 
 def _is_kept_on(state: EngineState, groups: Sequence[GroupDef], name: str, node: str, now_ns: int) -> bool:
-    """True if the group runs on `node`, or this very change has stopped it and that node can take it back."""
+    """True if the group runs on `node`, or if this change has stopped it and that node can start it again."""
     if any(map(state.is_omitted, state.groups)) and name in moves.list_interrupted(state, groups):
         return node not in state.absent_nodes(now_ns)
     return state.running_node(name, now_ns) == node

@@ -98,7 +98,7 @@ With the same heartbeat interval, virtual IP failover takes {equal_rates}.
   takes about 0.1 s, so add your own times for both. Pacemaker waits for fencing before it moves the virtual IP, too.
 - **A switchover** moves the virtual IP by `hbctl group move`, `crm_resource --move` or a change of keepalived's
   priority ({switchovers} samples). The figure is the client's outage.
-- **500 virtual IPs** are one group or VRRP instance. Each is pinged every 40 ms, until the last answers
+- **500 virtual IPs** form one group or VRRP instance, and must all answer a ping, sent every 40 ms
   ({many_runs} samples).
 
 ## Short stalls
@@ -117,7 +117,7 @@ The stalled node's kernel keeps time, so hbtui's lease expires on schedule. In a
 
 {idle}
 
-All the manager's processes and monitors count, over {idle_s:g} s without traffic.
+Figures include all processes and monitors, over {idle_s:g} s without traffic.
 CPU is a share of one core, in steps of {cpu_step:.2f} %. Memory is PSS, which divides shared pages among both nodes and
 the lab, so a node on its own machine uses more.
 
@@ -144,7 +144,7 @@ configured by the README's `hbctl cluster setup` command, with the lab's web ser
 also get fence devices and a test database with its own address, monitored every 10 s. The 500 virtual IPs have their
 own configuration. See `tests/tools/bench/setups.py`.
 
-The tuned setups are examples, not limits. So few samples show typical values, not the worst case.
+The tuned setups are examples, not limits. The few samples show typical values, not the worst case.
 """
 
 

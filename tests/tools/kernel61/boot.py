@@ -74,7 +74,7 @@ def resolve_modules(tree: Path, wanted: Iterable[str]) -> list[Path]:
 
 
 def list_python_files(python: str, modules: str) -> set[str]:
-    """Return the interpreter, the third-party and standard files that `modules` import, and their shared libraries."""
+    """Return the paths of the interpreter, of the libraries that `modules` import, and of their shared objects."""
     command = [python, "-c", f"import {_BASE_IMPORTS}, {modules}\n{_PRINT_MODULE_FILES}"]
     env = {**os.environ, "PYTHONPATH": SITE_PACKAGES}
     loaded = subprocess.run(command, check=True, capture_output=True, text=True, cwd=ROOT, env=env).stdout.splitlines()
