@@ -23,6 +23,8 @@ from tests.support.cluster.queries import HOST, alarms, until
 
 pytestmark = pytest.mark.system
 
+# Privileged, but below the range from which hbcored draws the source ports of its own connections.
+FREE_PORT = "500"
 # Attempts a TLS handshake without the key and prints the outcome. argv: ADDRESS SOURCE_PORT [SOURCE_ADDRESS]
 CONNECT = """
 import socket, ssl, sys
@@ -84,11 +86,11 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         source = next(a for a in c.run("node2", "hostname", "-I").out.split() if a != VIP)
         target = next(a for a in c.run("node1", "hostname", "-I").out.split() if a != VIP)
         before_tls = ("closed ConnectionResetError\n", "closed BrokenPipeError\n")
-        assert c.run("client", sys.executable, "-c", CONNECT, target, "1000").out in before_tls
+        assert c.run("client", sys.executable, "-c", CONNECT, target, FREE_PORT).out in before_tls
         assert c.run("node2", sys.executable, "-c", CONNECT, target, "0", source).out in before_tls, (
             "an unprivileged source port must be rejected"
         )
-        assert c.run("node2", sys.executable, "-c", CONNECT, target, "1000", source).out in (
+        assert c.run("node2", sys.executable, "-c", CONNECT, target, FREE_PORT, source).out in (
             "tls 0\n",
             "closed SSLError\n",
         )
