@@ -9,6 +9,7 @@ from hbcore.daemon.api.refusals import describe_refusal
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.policy import admission
@@ -474,6 +475,24 @@ def test_maintenance_lasts_while_only_a_part_has_left_the_home(nodes: int) -> No
     *_, ending = engine.pending_commands.values()
     assert ending.plan.steps[-1].code == "plan-new-home"
     assert engine.state.maintenance_of(WEB) is None
+    assert sim.owners() == ["node2"]
+
+
+def test_maintenance_ends_although_a_failed_move_has_left_a_part_on_the_owner() -> None:
+    config = build_config(2)
+    (group,) = config.groups
+    sim = MajoritySim(replace(config, groups=(replace(group, resources=group.resources[::-1], exclusive=True),)))
+    sim.run(1)
+    sim.node(1).agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"stop"}))
+    assert sim.node(1).run_command("group-move", "node2", WEB) == ""
+    command(sim, 2, "maintenance-on")  # it has not heard of the move yet
+    sim.run(11)
+    assert get_engine(sim, 1).state.groups[WEB].phase is GroupPhase.BLOCKED
+    sim.node(1).agents[WEB, "httpd"] = AgentBehavior()
+    assert sim.node(1).run_command("maintenance-off", "", WEB) == ""
+    command(sim, 1, "cleanup")
+    sim.run(3)
+    assert get_engine(sim, 1).state.maintenance_of(WEB) is None
     assert sim.owners() == ["node2"]
 
 
