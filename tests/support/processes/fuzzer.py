@@ -68,6 +68,7 @@ groups:
 }
 # These use SSH, or run for a long time by design.
 SKIPPED_COMMANDS = ("stdio", "cluster setup", "drbd fence-peer")
+SKIPPED_METHODS = ("await-change",)
 SKIPPED_OPTIONS = ("host", "sudo", "socket", "config", "follow", "listen", "watch")
 
 rng = random.Random(1)
@@ -179,7 +180,8 @@ def fuzz_requests() -> bool:
 
 
 def fuzz_api() -> bool:
-    method = rng.choice([name for name, spec in METHODS.items() if spec.min_role == "viewer"] + ["plan"] * 8)
+    readable = [name for name, spec in METHODS.items() if spec.min_role == "viewer" and name not in SKIPPED_METHODS]
+    method = rng.choice(readable + ["plan"] * 8)
     params = json.dumps(generate(inspect.type_info(METHODS[method].params)))
     if rng.random() < 0.25:
         params = mutate(params)
