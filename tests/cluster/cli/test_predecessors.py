@@ -45,11 +45,13 @@ class Case(Struct, frozen=True):
         files: The text of each file in /etc/ha.d.
         service: The service that fails.
         owners: A word for each `Step`, with the number of the node that has each virtual IP.
+        is_exclusive: Under hbcored, an operator must confirm a loss of power.
     """
 
     files: Mapping[str, str]
     service: str
     owners: str
+    is_exclusive: bool = False
 
 
 class Observation(Struct, frozen=True):
@@ -95,6 +97,9 @@ def run_steps(pair: ObservedPair, case: Case, expected: Mapping[Step, Observatio
         min_calls = sum(map(len, expected[step].calls.values())) if expected else 0
         started = time.monotonic()
         pair.perform(step)
+        if step is Step.POWER_LOSS and expected and case.is_exclusive:
+            require_listed("The owner loses power")
+            pair.confirm_power_loss()
         observations[step] = settle(pair, [f"node{number}" for number in numbers], min_calls)
         print(f"{step.name} ({time.monotonic() - started:.0f} s): {observations[step]}")
         if expected:
@@ -207,6 +212,7 @@ HEARTBEAT_CASE = Case(
     },
     service="database",
     owners="1 1 1 2 2 1",
+    is_exclusive=True,
 )
 
 

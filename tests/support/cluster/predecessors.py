@@ -130,6 +130,12 @@ class ObservedPair:
             case _:
                 assert_never(step)
 
+    def confirm_power_loss(self) -> None:
+        """Tell hbcored on the survivor that its peer is off, as soon as it accepts that."""
+        (survivor,) = self._powered
+        command = ("fence", "confirm", self._victim, "--yes")
+        until(lambda: self._cluster.hbctl(survivor, *command).code == 0, TIMEOUT_S, interval=2)
+
     def find_owners(self) -> list[str]:
         """Return the node of each virtual IP that is up, in the order of the addresses."""
         found = [
