@@ -175,7 +175,7 @@ def _follow_configuration(state: EngineState, group: Group, policy: OwnershipPol
     in_use: set[tuple[str, ...]] = set()
     for name in group.sharing_groups:
         other = state.groups[name]
-        if recorded := {entry.resource.service_id for entry in other.lifecycle.resources if entry.record}:
+        if recorded := {entry.resource.service_id for entry in other.lifecycle.resources if entry.record} - in_use:
             in_use |= recorded & other.configured.services & group.configured.services
     for entry in group.lifecycle.resources:
         entry.is_used_by_other_group = bool(in_use) and entry.resource.service_id in in_use

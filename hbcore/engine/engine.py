@@ -31,7 +31,6 @@ from hbcore.engine.policy import (
     exclusion,
     fencing,
     forced_quorum,
-    health,
     home,
     ownership_transfer,
     replication,
@@ -58,6 +57,7 @@ from hbcore.model.effects import (
 from hbcore.model.events import (
     AddressObserved,
     CommandReceived,
+    ElectionWon,
     Event,
     GroupsAbandoned,
     HeartbeatReceived,
@@ -80,6 +80,7 @@ GROUP_EVENTS = (OperationFinished, AddressObserved, ProbeFinished)  # these conc
 # These do not wake idle groups by themselves: any effect on all groups shows in `idle_groups.SharedInputs`.
 ROUTINE_EVENTS = (
     *GROUP_EVENTS,
+    ElectionWon,
     HeartbeatReceived,
     PingReplied,
     ReceiveQueueDrained,
@@ -410,7 +411,7 @@ class Engine:
         group.idle_until_ns = idle_groups.idle_until_ns(self.state, group, now_ns, probe_due_ns)
 
     def _affected_groups(self, event: Event) -> set[str]:
-        """Return the names of the groups that an operation result, probe result or observed ARP packet concerns.
+        """Return the names of the groups that a result, an election or an observed ARP packet concerns.
 
         The set is empty for any other event.
         """
@@ -426,6 +427,8 @@ class Engine:
                 return {name for name, group in groups.items() if ip in group.address_probe.ips}
             case ProbeFinished(probe):
                 return {name for name, group in groups.items() if group.address_probe.pending_id == probe}
+            case ElectionWon(wire_id):
+                return {name for name, group in groups.items() if group.wire_id == wire_id}
             case _:
                 return set()
 
@@ -754,7 +757,10 @@ class Engine:
         """Increment `generation` if the state of a node or group has changed."""
         state = self.state
         cluster_fingerprint = (
-            [(peer.state(now_ns), peer.report.mode) for peer in state.peers.values()],
+            [
+                (peer.state(now_ns), peer.report.mode, peer.report.config_version, peer.report.groups)
+                for peer in state.peers.values()
+            ],
             state.mode(),
             state.overrides.digest(),
             state.config_sync.mismatch,
@@ -833,7 +839,7 @@ def _progress_fingerprint(groups: list[Group]) -> object:
 
 
 def _status_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
-    """Return a comparable summary of the group state whose changes clients, alerts and the history follow."""
+    """Return a comparable summary of the group's local state, whose changes clients, alerts and the history follow."""
     return (
         group.phase,
         group.is_owner,
@@ -843,8 +849,8 @@ def _status_fingerprint(state: EngineState, group: Group, now_ns: int) -> object
         [entry.finding for entry in group.lifecycle.resources],
         group.failback.manual,
         group.decision,
-        [eligibility.find_blocker(state, node, group, now_ns) for node in state.peers],
-        [health.node_health(state, group, node) for node in group.definition.prefer],
+        group.checks.health,
+        state.group_connectivity(group, now_ns),
         [replica.state for replica in group.replicas],
     )
 
