@@ -52,9 +52,10 @@ from hbcore.host.services import (
     is_enabled_at_boot,
     query_units,
 )
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages.coded_text import coded, ref_of
-from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity
-from hbcore.paths import TUNNEL_FILES, get_local_node_name, is_present
+from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity, SourceLocation
+from hbcore.paths import TUNNEL_FILES, get_local_node_name, get_state_dir, is_present
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
@@ -84,6 +85,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     checked = check_directory(config_dir, node)
     config = checked.config or load_config(config_dir).config
     problems = [item for item in checked.problems if item.code != "alarm-unit-enabled"]  # `services` has them all
+    problems += _check_state_file()
     status, daemon_error = _query_status()
     processes = {name for _, name in list_processes(root)}
     local_ips = procfs_net.list_local_addresses(root / "proc")
@@ -122,6 +124,17 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     )
     facts = _add_ports(facts, config, status, root)
     return _add_large_ruleset(facts, config)
+
+
+def _check_state_file() -> Iterator[Problem]:
+    """Yield an error if hbcored would refuse to start because of its stored state, as after a downgrade."""
+    try:
+        node_state.read(get_state_dir())
+    except (atomic_file.NewerFormatError, atomic_file.UndecodableFileError) as error:
+        args = error.details | {"path": error.path.name}
+        yield Problem(SourceLocation(str(error.path.parent)), Severity.ERROR, error.code, tuple(args.items()))
+    except atomic_file.StateFileError:
+        return  # hbcored recovers from damage, and only root may read the file
 
 
 def _add_unchecked(facts: NodeFacts, item: UncheckedFact) -> NodeFacts:

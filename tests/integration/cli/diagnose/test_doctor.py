@@ -35,8 +35,10 @@ from hbcore.api.node_facts import (
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.config.load import load_config
 from hbcore.host import procfs
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import SECOND
+from hbcore.model.effects import StoredState
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -116,6 +118,22 @@ def test_witness_may_run_its_own_services_and_needs_no_mount_points(
     facts = collect.collect_facts(config_dir, root)
     assert bool(facts.mounts) is is_server
     assert bool(facts.services) is ("mount-point-missing" in {item.code for item in facts.problems}) is is_server
+
+
+@pytest.mark.parametrize(
+    ("format", "codes"), [(node_state.STATE_FORMAT, []), (node_state.STATE_FORMAT + 1, ["state-newer-format"])]
+)
+def test_state_that_prevents_a_start_is_an_error(
+    root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, format: int, codes: list[str]
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "node1")
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
+    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+    atomic_file.write(tmp_path / node_state.STATE_FILE, format, StoredState())
+    findings = diagnose_node(collect.collect_facts(write_config(tmp_path / "ha.d", BASE), root))
+    errors = [item for item in findings if item.severity == "error" and item.code.startswith("state-")]
+    assert [item.code for item in errors] == codes
+    assert all(item.format_text().startswith(f"{tmp_path}: state.json was written by a newer") for item in errors)
 
 
 def test_other_cluster_managers_are_detected(root: Path) -> None:
