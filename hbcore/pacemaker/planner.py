@@ -578,8 +578,8 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
     if not group.promoted_max:
         return make_message("tui-blocked-not-promotable", group=group.name)
     # The constraint's INFINITY would override the agent, which withholds its score from a replica with stale data.
-    has_scores = any(item.promotion_score is not None for item in group.placements)
-    if has_scores and instance is not None and (reason := find_score_blocker(instance.node, instance.promotion_score)):
+    # That holds even if no other instance has a score, because the primary's is erased when its node is lost.
+    if instance is not None and (reason := find_score_blocker(instance.node, instance.promotion_score)):
         return make_message("pcmk-would-not-promote", group=group.name, node=action.node, reason=reason)
     return None
 

@@ -49,6 +49,16 @@ def test_stale_replica_is_not_promoted_and_its_dependent_stays(c: SteppedCluster
     assert get_refusal(c.plan(TAKEOVER)) == "pcmk-would-not-promote"
 
 
+@pytest.mark.parametrize(
+    "action", [TAKEOVER, Action(verb="group-promote", group="dbs", node="b")], ids=lambda a: a.verb
+)
+def test_stale_replica_is_not_promoted_after_the_loss_of_the_primary(c: SteppedCluster, action: Action) -> None:
+    c.start(DB, nodes="ab")
+    c.run("crm_attribute --type status --node b --name master-db --delete")
+    c.transition("--node-fail a")
+    assert get_refusal(c.plan(action)) == "pcmk-would-not-promote"
+
+
 def test_groups_that_exclude_each_other_keep_running(c: SteppedCluster) -> None:
     apart = '<rsc_colocation id="apart" rsc="mail" with-rsc="app" score="-INFINITY"/>'
     c.start(APP + primitive("mail"), PREFERS_A + MAIL_ON_C + apart)
