@@ -111,7 +111,8 @@ def map_fence_devices(
 ) -> dict[str, list[FenceDeviceStatus]]:
     """Return the enabled fence devices of each node. The list is empty if they do not suffice to fence it.
 
-    Guest nodes are omitted, because they are fenced by stopping their containers.
+    A device counts only if another member may use it, because a lost node cannot fence itself. Guest nodes are omitted,
+    because they are fenced by stopping their containers.
 
     Args:
         snapshot: The state of the cluster.
@@ -122,6 +123,7 @@ def map_fence_devices(
             run on this node, so it counts only for those, and only if the CIB does not name their targets.
     """
     nodes = [node.get("name", "") for node in snapshot.mon.iterfind("nodes/node") if not node.get("id_as_resource")]
+    members = [node.get("name", "") for node in snapshot.mon.iterfind("nodes/node[@type='member']")]
     covered: dict[str, list[str]] = {}  # by device
     states: dict[str, FenceDeviceStatus] = {}
     for group in groups:
@@ -139,6 +141,8 @@ def map_fence_devices(
                 covered[name] = nodes
             else:
                 covered[name] = [node for node in nodes if node not in unlisted]
+            users = {node for node in members if _may_use_device(context.causes, {name, group.name}, node)}
+            covered[name] = [node for node in covered[name] if users - {node} or members == [node]]
 
     def list_devices(node: str) -> list[FenceDeviceStatus]:
         devices = [name for name, targets in covered.items() if node in targets]
@@ -147,6 +151,12 @@ def map_fence_devices(
         return [FenceDeviceStatus(node=node, agent="watchdog")] if has_watchdog_fencing(snapshot) else []
 
     return {node: list_devices(node) for node in nodes}
+
+
+def _may_use_device(causes: StopCauses, names: Collection[str], node: str) -> bool:
+    """True if pacemaker-fenced registers the device on `node`. Any negative score prevents that, but no standby."""
+    scores = [item.score for name in names for item in causes.locations.get(name, ()) if item.node == node]
+    return (causes.symmetric or bool(scores)) and -inf not in scores and sum(scores) >= 0
 
 
 def _describe_device(resource: ResourceStatus) -> FenceDeviceStatus:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.summary import get_fencing_state
 from tests.support.pacemaker.file_cluster import SteppedCluster, status_from_file
@@ -43,3 +44,14 @@ def test_each_node_has_the_state_of_its_fence_devices(c: SteppedCluster) -> None
     assert list_states() == ["ok", "ok", "none"]
     c.run(f"crm_simulate --xml-file {c.path} --op-inject power_start_0@a=1 --save-output {c.path}")
     assert list_states() == ["failed", "failed", "none"]
+
+
+@pytest.mark.parametrize(("score", "covered"), [("-INFINITY", ["b"]), ("-1", ["b"]), ("0", ["a", "b"])])
+def test_device_covers_a_node_only_if_another_node_may_use_it(
+    c: SteppedCluster, score: str, covered: list[str]
+) -> None:
+    c.start(DEVICE, f'<rsc_location id="avoid" rsc="power" node="b" score="{score}"/>', nodes="ab")
+    c.run("crm_attribute --name stonith-enabled --update true")
+    status = c.read_status()
+    assert [device.node for device in status.fence_devices] == covered
+    assert (evaluate_health(status).state == "ok") is (len(covered) == 2)
