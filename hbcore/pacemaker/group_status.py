@@ -304,7 +304,8 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
             placements.append(placement)
             resources += [_add_role(member, placement) for member in _add_suffix(members, host)]
     active = [member for member in resources if member.node]
-    wanted, missing = _list_missing(item, instances, [placement.node for placement in placements], context)
+    hosts = [placement.node for placement in placements]
+    wanted, missing = _list_missing(item, instances, hosts, _list_clone_hosts(group, context))
     for instance, host, suffix in missing:
         resources += _add_suffix(_build_members(instance, [group.name], context, host), suffix)
     resources = list(_number_duplicates(resources))
@@ -371,9 +372,13 @@ def _count_expected_instances(group: GroupStatus, item: Element, context: Resour
     if item.get("unique") == "true":
         return group.instances
     # A node that is offline, in standby or in maintenance is reported itself, so its instance needs no alarm.
-    node_flags = [context.node_flags[node] for node in context.clone_hosts]
+    node_flags = [context.node_flags[node] for node in _list_clone_hosts(group, context)]
     usable = sum("online" in flags and flags.isdisjoint(("standby", "maintenance")) for flags in node_flags)
     return min(group.instances, usable)
+
+
+def _list_clone_hosts(group: GroupStatus, context: ResourceContext) -> list[str]:
+    return [node for node in context.clone_hosts if node not in group.excluded_nodes]
 
 
 def _explain_no_instance(group: GroupStatus, context: ResourceContext, reasons: Sequence[Message]) -> Message:
@@ -403,7 +408,7 @@ def _is_orphaned(instance: Element) -> bool:
 
 
 def _list_missing(
-    item: Element, instances: Sequence[Element], hosts: Sequence[str], context: ResourceContext
+    item: Element, instances: Sequence[Element], hosts: Sequence[str], allowed: Sequence[str]
 ) -> tuple[int, list[tuple[Element, str, str]]]:
     """Return the number of instances that should run, and each missing one with its node, if known, and name suffix.
 
@@ -413,8 +418,8 @@ def _list_missing(
     stopped = [instance for instance in configured if not _get_host(instance)]
     if item.tag == "bundle" or item.get("unique") == "true":
         return len(configured), [(instance, "", str(instances.index(instance))) for instance in stopped]
-    wanted = min(len(configured), len(context.clone_hosts))
-    free = [n for n in context.clone_hosts if n not in hosts]
+    wanted = min(len(configured), len(allowed))
+    free = [node for node in allowed if node not in hosts]
     stopped = stopped[: max(0, wanted - len(hosts))]
     if len(stopped) >= len(free):
         return wanted, [(instance, node, node) for instance, node in zip(stopped, free, strict=False)]

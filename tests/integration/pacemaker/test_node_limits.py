@@ -46,3 +46,11 @@ def test_node_is_excluded_only_while_the_group_is_known_to_be_stopped_there(c: F
     c.run("crm_attribute --name stonith-enabled --update true")
     c.run(f"crm_simulate --xml-file {c.path} --node-fail node1 --save-output {c.path}")
     assert c.refuse("group edit db --nodes node2,node3") == "pcmk-drops-unstopped"
+
+
+def test_clone_misses_no_instance_on_an_excluded_node(c: FileCluster) -> None:
+    c.change("group edit app --clone yes")
+    status = c.read_status()
+    (clone,) = status.groups
+    assert (clone.instances, clone.nodes) == (2, ["node2", "node3"])
+    assert "pcmk-instances" not in [alarm.code for alarm in status.alarms]
