@@ -20,7 +20,7 @@ from hbcore.agents.output import OutputRecord, OutputStore
 from hbcore.agents.script import ScriptResult, ScriptRun, UserAccount, lookup_user
 from hbcore.model.effects import RunHook
 from hbcore.model.events import OperationFinished, OperationOutcome
-from hbcore.redact import mask_arguments, redact_secrets
+from hbcore.redact import mask_arguments
 
 # Starting a process blocks the event loop briefly. The pause keeps the hooks of many groups from delaying a failover.
 SPAWN_INTERVAL_S = 0.005
@@ -161,5 +161,5 @@ class HookRunner:
             exit=str(result.exit_code),
             reason=result.reason,
             seconds=f"{run.hook.timeout_ns / 1e9:g}",
-            output=redact_secrets(output.summarize_output(result.output)) or "-",
+            output=output.summarize_output(result.output) or "-",
         )

@@ -51,7 +51,7 @@ def summarize_output(text: str, max_chars: int = MAX_SUMMARY_CHARS) -> str:
 
     The summary is the OCF agent's exit reason if there is one, and otherwise the last lines, without duplicates.
     """
-    text = KNOWN_SECRETS.mask(text)  # before a secret can be cut
+    text = redact_secrets(text)  # before a secret, or the name by which it is recognized, can be cut
     if reasons := _EXIT_REASON.findall(text):
         text = reasons[-1]
     text = _TRACEBACK.sub("", text[-_SUMMARY_SCAN_CHARS:])

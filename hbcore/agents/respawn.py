@@ -22,7 +22,7 @@ from hbcore.agents.output import OutputCapture, summarize_output
 from hbcore.agents.script import UserAccount, lookup_user, spawn_program, wait_for_exit
 from hbcore.model.config import Respawn
 from hbcore.model.effects import LogCallback
-from hbcore.redact import mask_secrets, redact_secrets
+from hbcore.redact import mask_secrets
 
 NO_RESPAWN_EXIT_CODE = 100  # heartbeat's convention for "do not restart this program"
 SHORT_RUN_S = 30.0  # a program is abandoned after more than MAX_SHORT_RUNS consecutive runs shorter than this
@@ -146,7 +146,7 @@ class RespawnSupervisor:
             await wait_task
             self._running[index] = None
             orphans.unregister(self._pid_dir, process.pid)
-            summary = redact_secrets(summarize_output(output.read_tail())) or "-"
+            summary = summarize_output(output.read_tail()) or "-"
             output.close()
             if self._stopping:
                 return

@@ -11,11 +11,13 @@ import grp
 import os
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
+from hbcore.host.storage.secret_files import read_secret
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.tools import ToolResult
@@ -26,6 +28,7 @@ LINK_STATE_KEY = re.compile(r"stats\.knet\.node(?P<node>\d+)\.(?P<link>\w+)\.con
 # Each key is one call to Corosync, so only those with these prefixes are read.
 CMAP_PREFIXES = ("nodelist.", "quorum.", "totem.", "runtime.config.totem.token")
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
+CIB_SECRETS_DIR = Path("/var/lib/pacemaker/lrm/secrets")
 CONTROLLER_IDLE = "S_IDLE"
 CONTROLLER_TIMEOUT_S = 0.4  # crmadmin would wait 30 s for a DC that has been lost
 
@@ -106,10 +109,19 @@ async def capture(recent: PacemakerSnapshot | None = None) -> PacemakerSnapshot:
         raise ControlError("pcmk-stopped", output="no nodes found")
     pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password
     KNOWN_SECRETS.add(*find_secrets(f"{pair.get('name')}={pair.get('value', '')}" for pair in pairs))
+    if cib_xml.find("configuration//nvpair[@value='lrm://']") is not None:
+        learn_cib_secrets()
     state = PacemakerSnapshot(mon_xml, cib_xml, corosync)
     if recent is not None and _describe_membership(state) != _describe_membership(recent):
         return PacemakerSnapshot(mon_xml, cib_xml, await _read_corosync(None))
     return state
+
+
+def learn_cib_secrets() -> None:
+    """Have the values masked that cibsecret(8) keeps outside the CIB. Only root can read them."""
+    for path in CIB_SECRETS_DIR.glob("*/*"):
+        with contextlib.suppress(OSError):
+            read_secret(path, allow_readable=True)
 
 
 async def _read_corosync(recent: PacemakerSnapshot | None) -> Mapping[str, str]:

@@ -37,7 +37,6 @@ from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, is_network_share
 from hbcore.model.events import OperationOutcome
 from hbcore.paths import get_agent_state_dir, get_local_node_name, get_runtime_dir
-from hbcore.redact import redact_secrets
 
 PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview
 MAX_CONCURRENT_PROBES = 8
@@ -191,7 +190,7 @@ def _stop(resource: Resource, config_dir: Path, files: FileContents) -> None:
         return
     result = _run_script(agent, resource, "stop", resource.policy.stop_ns, config_dir, files)
     if result.outcome is not OperationOutcome.OK:
-        error = result.reason or redact_secrets(summarize_output(result.output)) or result.exit_code
+        error = result.reason or summarize_output(result.output) or result.exit_code
         raise ControlError("service-command-failed", command=f"{resource.name} stop", error=error)
 
 

@@ -15,12 +15,11 @@ from hbcore.api.client.pacemaker_launcher import COROSYNC_CONF
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.host.procfs import read_text
-from hbcore.host.storage.secret_files import read_secret
 from hbcore.pacemaker import tools
+from hbcore.pacemaker.snapshot import learn_cib_secrets
 from hbcore.trusted_paths import open_path
 
 SAVED_CIB = Path("/var/lib/pacemaker/cib/cib.xml")
-CIB_SECRETS_DIR = Path("/var/lib/pacemaker/lrm/secrets")  # cibsecret(8)
 OPTION_FILES = (Path("/etc/default/pacemaker"), Path("/etc/sysconfig/pacemaker"))
 DEFAULT_LOGS = (Path("/var/log/pacemaker/pacemaker.log"), Path("/var/log/pacemaker.log"))
 JOURNAL_UNITS = ("corosync", "pacemaker", "sbd", "hbtui-pacemaker")
@@ -35,9 +34,7 @@ def collect_files(request: CollectPacemakerFiles, context: AdminContext) -> dict
     if not context.is_pacemaker:
         raise ControlError("only-pacemaker", option="collect-pacemaker-files")
     masker = ReportMasker()
-    for path in CIB_SECRETS_DIR.glob("*/*"):
-        with contextlib.suppress(OSError):
-            read_secret(path, allow_readable=True)  # from now on, it is masked
+    learn_cib_secrets()
     files = {"cib.xml": masker.mask_cib(_read_cib())[:MAX_CIB_BYTES]}  # first, since it has the secrets to look for
     files[str(COROSYNC_CONF)] = masker.mask_corosync_conf(_read_end(COROSYNC_CONF))
     files |= {str(path): masker.mask_log(_read_end(path)) for path in _list_logs()}

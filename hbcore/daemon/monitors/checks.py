@@ -33,7 +33,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND, CheckDef, CheckKind
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
-from hbcore.redact import KNOWN_SECRETS, redact_secrets
+from hbcore.redact import KNOWN_SECRETS
 from hbcore.service_profiles import RecoveryQuery
 
 PID_DIR_NAME = "checks"  # in the runtime directory
@@ -294,4 +294,4 @@ def describe_result(code: str, args: Iterable[tuple[str, str]]) -> str:
 def _summarize(text: str) -> str:
     """Condense an argument of a result to a short line without secrets."""
     masked = KNOWN_SECRETS.mask(text, cut_start=len(text) >= MAX_OUTPUT_CHARS)
-    return summarize_output(redact_secrets(masked), MAX_SUMMARY_CHARS)
+    return summarize_output(masked, MAX_SUMMARY_CHARS)
