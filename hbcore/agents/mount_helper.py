@@ -18,7 +18,7 @@ import sys
 import time
 from collections import namedtuple
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from hbcore.trusted_paths import find_replaceable, make_directories, open_path, resolve_trusted_links
@@ -32,6 +32,7 @@ _CACHING_REMOTE_TYPES = (*_SHARE_TYPES, "ceph", "lustre")
 # The types that `run_fsck=auto` skips, because the mount replays their journal.
 _UNCHECKED_TYPES = re.compile(r"ext3|ext4(dev)?|xfs|jfs|reiser(fs|4)|nss|v?fat|gfs2|ocfs2|lustre|zfs|cvfs|none")
 _FSCK_UNCORRECTED = 4  # fsck(8): lower exit codes mean that the file system is consistent now
+_SYS_PIDFD_OPEN, _SYS_PIDFD_GETFD = 434, 438  # the same on every architecture; Python has no wrapper for the latter
 _TAG = re.compile(r"(PART)?(UUID|LABEL)=")
 _TAG_OPTION = re.compile(r"(?:(-U|--uuid[= ])|-L|--label[= ]) *")
 _PROPAGATION = re.compile(r"r?(shared|slave|private|unbindable)")
@@ -86,13 +87,15 @@ def start(directory: str) -> None:
     type_args = ("-t", fstype) if fstype not in ("", "none") else ()
     options = _list_options()
     words = _get_parameter("options").split()[1:]  # the stock agent passes these as arguments, as in "ro -o noexec"
-    with _pin(directory) as target:
+    pinned_source = _pin(resolve_trusted_links(_get_parameter("device"))) if _is_bind() else nullcontext((source,))
+    with _pin(directory) as target, pinned_source as (*switches, name):
         # mount(8) applies these with a second call, which a pinned name would direct to the covered directory.
         is_pinned = target != (directory,)
         propagation = [option for option in options if is_pinned and _PROPAGATION.fullmatch(option)]
         flags = [option for option in options if is_pinned and _is_bind() and option not in ("bind", "rbind")]
         first = [option for option in options if option not in (*propagation, *flags)]
-        _run_checked("mount", *type_args, "-o", ",".join(first) or "defaults", *words, "--source", source, *target)
+        arguments = (*type_args, "-o", ",".join(first) or "defaults", *words, *switches)
+        _run_checked("mount", *arguments, "--source", name, *target)
     if flags:
         with _pin(directory) as target:
             _run_checked("mount", "-o", ",".join(["remount", "bind", *flags]), "--source", source, *target)
@@ -166,8 +169,9 @@ def _list_next_unmounts(directory: str) -> list[Mount]:
         # A bind mount joins the peer group of its source, and a separate mount of the device does not
         # (mount_namespaces(7)). The former would keep the disk from being released, and the latter is not ours.
         doomed |= peers
-    elif peers and top.id in parents:
-        # The mounts below may be copies of those below the source, which an unmount would propagate to.
+    elif peers and top.id in parents and ("rbind" in _list_options() or not _has_source(top)):
+        # The mounts below may be copies of the host's own, which an unmount would propagate to. The price is that the
+        # copy of this mount in a sandboxed service stays, and keeps its disk busy. So a group's disk never gets here.
         with _pin(top.directory, top) as target:
             _run_checked("mount", "--make-rslave", *target)
     while children := {mount for mount in table if any(mount.parent == other.id for other in doomed)} - doomed:
@@ -235,7 +239,7 @@ def _is_holder(pid: int, mounts: Collection[Mount], sockets: Collection[str]) ->
     for link in links:
         with suppress(OSError):
             path = os.readlink(link)
-            if path in sockets:
+            if path in sockets and _is_below(_read_socket_path(pid, int(os.path.basename(link))), mounts):
                 return True
             if _is_below(path, mounts):
                 used.add(_read_mount_id(link))
@@ -243,6 +247,21 @@ def _is_holder(pid: int, mounts: Collection[Mount], sockets: Collection[str]) ->
         return bool(used)
     copies = {(mount.device, mount.root, mount.directory) for mount in _read_mounts(str(pid)) if mount.id in used}
     return any((mount.device, mount.root, mount.directory) in copies for mount in mounts)
+
+
+def _read_socket_path(pid: int, fd: int) -> str:
+    """Return the name of a process's socket. /proc/net/unix is only a hint: a name with a newline can forge a row."""
+    import ctypes
+    import socket
+
+    syscall = ctypes.CDLL(None).syscall
+    process_fd = syscall(_SYS_PIDFD_OPEN, pid, 0)
+    copy_fd = syscall(_SYS_PIDFD_GETFD, process_fd, fd, 0)
+    os.close(process_fd)  # raises OSError if the call has failed
+    if copy_fd < 0:
+        return ""
+    with socket.socket(fileno=copy_fd) as copy:
+        return str(copy.getsockname())
 
 
 def _is_below(path: str, mounts: Collection[Mount]) -> bool:

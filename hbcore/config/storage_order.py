@@ -5,7 +5,7 @@ See docs/design/storage.md#order.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
@@ -97,6 +97,17 @@ def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, Sequenc
                 if parent in owners and parent not in earlier:
                     other = owners[parent].display_name
                     report.error(line, "mount-point-nested", directory=path, group=name, parent=parent, other=other)
+        _check_recursive_binds(group, owners, report)
+
+
+def _check_recursive_binds(group: GroupDef, mount_points: Collection[PurePosixPath], report: ProblemReport) -> None:
+    """Refuse `rbind` for a group's disk. Its copy in a sandboxed service would outlast the stop, which then fails."""
+    for resource in group.resources:
+        if resource.filesystem is None or "rbind" not in resource.mount_options:
+            continue
+        source = PurePosixPath(resource.filesystem[0])
+        if any(source.is_relative_to(other) or other.is_relative_to(source) for other in mount_points):
+            report.refuse(group.location.line, "mount-recursive-bind", source=source)
 
 
 def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:

@@ -16,6 +16,7 @@ from hbcore.config.mounts import (
     SHARE_PORTS,
     Mount,
     find_mount_point,
+    is_bind_mount,
     is_writable_local_mount,
     iter_boot_mounts,
     iter_mounts,
@@ -135,6 +136,9 @@ def _check_mount_point_links(config: ClusterConfig, table: Collection[MountEntry
                 target = target if target != resolve_trusted_links(directory) else ""
             if target:
                 findings.refuse(group.location.line, "mount-point-link", directory=directory, target=target)
+        for source in (item.filesystem[0] for item in group.resources if item.filesystem and is_bind_mount(item)):
+            if target := _read_untrusted_link(Path(source), shares):
+                findings.refuse(group.location.line, "mount-point-link", directory=source, target=target)
     as_written, resolved = ProblemReport("haresources"), ProblemReport("haresources")
     check_mount_points(config.groups, {}, as_written)  # the parser has reported these
     check_mount_points(config.groups, targets, resolved)

@@ -683,6 +683,8 @@ HOST_CHECKS = {
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
+    "mount-recursive-bind": "`rbind` of {source} would keep a group's disk in use after its stop: use a `bind` mount "
+    "for each file system",
     "mount-point-link": "another user can replace a symbolic link in {directory}, so nothing is mounted through it: "
     "use the real path, {target}",
     "disk-automount": "{directory} is an automount point, so any access would mount the disk on a standby: stop and "

@@ -172,6 +172,41 @@ def test_stop_of_a_recursive_bind_mount_leaves_the_mounts_below_its_source(host:
     assert host.list_mounts() == ["source/disk"]
 
 
+def test_stop_releases_the_disk_from_a_sandboxed_service_despite_a_mount_below_its_bind_mount(host: Host) -> None:
+    disk, export = host.add_disk(), host.root / "export"
+    host.require("start", disk, host.data)
+    host.require("start", host.data, export, options="bind")
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(host.data / "below"))
+    host.hold("", "unshare", "--mount", "--propagation=slave")
+    host.require("stop", host.data, export, options="bind")
+    host.require("stop", disk, host.data)
+    os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
+def test_name_of_a_socket_cannot_get_another_process_signaled(host: Host) -> None:
+    disk = host.add_disk()
+    data = host.root / "d"
+    host.require("start", disk, data)
+    bystander = host.hold("s = socket.socket(); os.dup2(s.fileno(), 9)")
+    row = f"\0\n0 0 0 0 0 0 {os.stat(f'/proc/{bystander.pid}/fd/9').st_ino} {data}/x"
+    holder = host.hold(f"os.chdir('{data}'); s = socket.socket(socket.AF_UNIX); s.bind({row!r})")
+    host.require("stop", disk, data)
+    assert (holder.poll(), bystander.poll()) == (-signal.SIGTERM, None)
+
+
+def test_another_users_link_is_no_source_for_a_bind_mount(host: Host) -> None:
+    source = host.root / "home/mail"
+    source.mkdir(parents=True)
+    (source / "inbox").touch()
+    shutil.chown(source.parent, "nobody")
+    host.require("start", source, host.data, options="bind,ro")
+    assert (host.data / "inbox").exists() and os.statvfs(host.data).f_flag & os.ST_RDONLY
+    host.require("stop", source, host.data, options="bind,ro")
+    source.symlink_to(source.rename(host.root / "private"))
+    assert "another user controls" in host.operate("start", source, host.data, options="bind").output
+    assert host.list_mounts() == []
+
+
 def test_stop_of_a_foreign_bind_mount_leaves_its_source(host: Host) -> None:
     run("mount", "--mkdir", host.add_disk(), str(host.root / "backup"))
     run("mount", "--mkdir", "--bind", str(host.root / "backup"), str(host.data))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from xml.etree import ElementTree
+from xml.etree.ElementTree import ElementTree
 
 import pytest
 
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.status import Observation
-from tests.support.pacemaker.file_cluster import SteppedCluster
+from tests.support.pacemaker.file_cluster import SteppedCluster, parse_xml
 from tests.support.pacemaker.samples import primitive
 
 pytestmark = pytest.mark.needs("crm_mon", "crm_simulate")
@@ -26,7 +26,7 @@ def test_password_in_an_exit_reason_is_masked(tmp_path: Path, monkeypatch: pytes
     c = SteppedCluster(tmp_path, monkeypatch)
     pair = f'<nvpair id="password" name="password" value="{value}"/>'
     c.start(primitive("web", more=f'<instance_attributes id="login">{pair}</instance_attributes>'))
-    cib = ElementTree.parse(c.path)
+    cib = ElementTree(parse_xml(c.path.read_text()))
     (start,) = cib.iterfind("status//lrm_rsc_op[@operation='start']")
     start.attrib |= {"rc-code": "1", "exit-reason": f"login admin/{PASSWORD} refused"}
     cib.write(c.path)

@@ -48,6 +48,9 @@ ORDERED = "runs_with: 10.0.0.1, starts_after: 10.0.0.1"
         (f"{OUTER} LVM::data", "", "", []),
         (f"{OUTER} Filesystem::/dev/b::/srv/data::ext4", "", "", ["mount-point-stacked"]),
         (f"{OUTER} systemd:srv-data.mount", "", "", ["mount-point-stacked"]),
+        (f"{OUTER} Filesystem::/srv/data/mail::/export::none::rbind", "", "", ["mount-recursive-bind"]),
+        (f"{OUTER} Filesystem::/srv::/export::none::rbind", "", "", ["mount-recursive-bind"]),
+        (f"{OUTER} Filesystem::/opt::/export::none::rbind", "", "", []),
     ],
 )
 def test_mounts_in_an_unsafe_order_are_reported(first: str, second: str, options: str, codes: list[str]) -> None:

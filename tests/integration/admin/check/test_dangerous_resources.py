@@ -110,15 +110,13 @@ def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> Non
 
 
 @pytest.mark.parametrize(("mode", "codes"), [(0o755, []), (0o777, ["mount-point-link"])])
-@pytest.mark.parametrize("device", ["/dev/sdz", "nas:/data"])
-def test_mount_point_behind_another_users_link_is_refused(
-    tmp_path: Path, device: str, mode: int, codes: list[str]
-) -> None:
+@pytest.mark.parametrize("args", ["/dev/sdz::{link}", "nas:/data::{link}", "{link}::/var/mail::none::bind"])
+def test_mount_behind_another_users_link_is_refused(tmp_path: Path, args: str, mode: int, codes: list[str]) -> None:
     link = tmp_path / "app/data"
     link.parent.mkdir()
     link.parent.chmod(mode)
     link.symlink_to("/srv/x")
-    files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::{device}::{link}\n"}
+    files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::{args.format(link=link)}\n"}
     config = load_config(write_config(tmp_path / "ha.d", files)).config
     assert config is not None
     assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab") if problem.is_refusal] == codes
