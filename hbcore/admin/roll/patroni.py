@@ -32,7 +32,8 @@ def list_warnings(status: ClusterStatus, nodes: Collection[str], *, reboots: boo
     """
     warnings = []
     for group, view in _list_services(status):
-        if len(view.members) <= 2 and any(node in view.members for node in nodes):
+        running = [node for node, member in view.members.items() if member.is_running]
+        if len(running) <= 2 and any(node in running for node in nodes):
             if view.is_strict and reboots:
                 raise ControlError("roll-patroni-strict", group=group.display_name)
             code = "roll-patroni-strict-warning" if view.is_strict else "roll-patroni-warning"

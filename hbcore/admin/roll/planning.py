@@ -120,6 +120,7 @@ async def plan_turn(
     standby = await client.plan_action(Action(verb="standby", node=node))
     if standby.refusal is None:
         require_no_outage(standby.effects, status, node, down)
+        _require_healthy_targets([*placed, *list_moves(standby, status)], status)
     elif not (is_provisional or manual):  # the refusal may concern a group that will have been stopped
         raise ControlError("roll-standby-refused", node=node, reason=standby.refusal.coded)
     else:
@@ -166,6 +167,15 @@ def require_no_outage(
         is_spare_instance = effect.kind == "stop" and group.started_instances > 1 and not is_demotion
         if effect.kind in ("stop", "blocked") and not is_spare_instance and group.name not in down:
             raise ControlError("roll-last-node", group=group.display_name, node=node)
+
+
+def _require_healthy_targets(moves: Iterable[PlannedEffect], status: ClusterStatus) -> None:
+    """Refuse to move a working group to a node on which its checks fail. A standby would, as a last resort."""
+    health = {group.name: group.health for group in status.groups}
+    for move in moves:
+        results = health[move.subject]
+        if results.get(move.node or "") == "passing" and results.get(move.to or "") in ("failing", "unknown"):
+            raise ControlError("roll-check-fails", group=_join_names([move.subject], status), node=move.to)
 
 
 def build_move(group: GroupStatus, node: str) -> Action:

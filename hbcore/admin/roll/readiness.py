@@ -11,10 +11,13 @@ from hbcore.api.errors import make_message
 from hbcore.api.requests.roll import TurnState
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
+from hbcore.checker.protocol import REPORT_INTERVAL_S
+from hbcore.model.config import SECOND, ClusterConfig
 
 RESYNCING = "roll-replica-resyncing"
 # These obstacles usually end by themselves, so a roll waits for them instead of refusing.
 TEMPORARY_CODES = (RESYNCING, "roll-replica-not-in-sync", "roll-cluster-busy", patroni.NOT_IN_SYNC)
+_DRBD_AGENT = ":linbit:drbd"  # Pacemaker 2.0 writes two colons after "ocf"
 _NO_STANDBY_CODES = ("failover-no-standby", "pcmk-failover-blocked")
 
 
@@ -73,6 +76,20 @@ def _list_replica_obstacles(status: ClusterStatus, down: Collection[str]) -> Ite
             yield make_message(RESYNCING, resource=replica.resource, progress=format_progress(replica))
         elif replica.group in services and replica.state != "in-sync":
             yield make_message("roll-replica-not-in-sync", resource=replica.resource, node=replica.node)
+    for group in status.groups:
+        if group.name in services and any(resource.agent.endswith(_DRBD_AGENT) for resource in group.resources):
+            for node in _list_lagging_instances(group):
+                yield make_message("roll-replica-not-in-sync", resource=group.display_name, node=node)
+
+
+def _list_lagging_instances(group: GroupStatus) -> list[str]:
+    """Return the nodes on which Pacemaker's DRBD replica is not known to be current.
+
+    Its agent gives even an inconsistent disk a positive score, because that can be promoted while its peer is up. A
+    current replica has the primary's score, and a diskless client has one point less.
+    """
+    scores = {item.node: item.promotion_score or 0 for item in group.placements}
+    return [node for node, score in scores.items() if score < max(1, max(scores.values()) - 1)]
 
 
 def find_evacuation_obstacle(status: ClusterStatus, node: str) -> Message | None:
@@ -118,6 +135,13 @@ def find_new_problem(status: ClusterStatus, known: Collection[str]) -> Message |
         if f"{problem.code} {problem.subject}" not in known:
             return Message(code=problem.code, text=problem.coded)
     return None
+
+
+def compute_detection_s(config: ClusterConfig, node: str) -> float:
+    """Return how long the checks of a node's groups can go on passing after a service has broken; 0 without checks."""
+    checks = [check for group in config.list_groups_of(node) for check in group.checks]
+    runs_ns = (check.fall * max(check.interval_ns, check.timeout_ns) + check.timeout_ns for check in checks)
+    return max((run_ns / SECOND + REPORT_INTERVAL_S for run_ns in runs_ns), default=0.0)
 
 
 def find_check_obstacle(status: ClusterStatus, node: str, state: TurnState) -> Message | None:

@@ -20,6 +20,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore import set_process_name
+from hbcore.admin.load_config import load_valid_config
 from hbcore.admin.roll import host, planning, readiness, signals, storage, user_command
 from hbcore.admin.roll.cluster import LocalCluster, build_pin, get_earlier_pin, list_origins, list_returns
 from hbcore.api.action_commands import format_action
@@ -30,6 +31,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, RollStep
 from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import patches
+from hbcore.paths import get_config_dir
 
 POLL_INTERVAL_S = 1.0
 GRACE_S = 30.0  # a node that has just come online needs some heartbeats and checks before it is eligible
@@ -59,6 +61,7 @@ class RollWorker:
         # The others have given up on this node, and an operator may since have stopped its groups on purpose.
         is_returning = record.has_begun and record.step == "rebooting"
         self._is_late = is_returning and time.time() - record.step_at > self.options.timeout
+        self._detection_s = 0.0  # for this long after the command, a passing check says nothing about it
 
     async def run(self, *, has_booted: bool) -> None:
         """Follow the roll to its end, or record why it has stopped."""
@@ -216,6 +219,9 @@ class RollWorker:
         """Do what remains of the turn. After a failure, the node is evacuated again before any further work."""
         must_run = bool(self.options.run) and not self.state.has_run
         must_reboot = self.options.reboot and not self.state.has_rebooted
+        if not self.options.reboot and not self.record.is_pacemaker:  # after a boot, every result is new
+            config, _, _ = load_valid_config(get_config_dir(), "roll")
+            self._detection_s = readiness.compute_detection_s(config, self.node)
         if must_run or must_reboot:
             await self._enter("checking")
             await self._await(self._find_turn_obstacle, is_patient=False)
@@ -301,6 +307,8 @@ class RollWorker:
     async def _find_join_obstacle(self) -> Message | None:
         """A node that returns after the others have given up finds that they have stopped, and stays in standby."""
         status = await self._require_ready()
+        if time.time() - self.record.step_at < self._detection_s:
+            return make_message("roll-checks-pending", node=self.node)
         known = (*self.state.problems, *self.state.standby_problems, *readiness.list_standby_effects(status))
         return readiness.find_check_obstacle(status, self.node, self.state) or readiness.find_new_problem(status, known)
 

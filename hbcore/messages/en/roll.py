@@ -17,7 +17,7 @@ HELP = {
     "help-roll-timeout": "how long a node may take to return, and to pass its checks (default: 15m)",
     "help-roll-follow": "show the progress and output of the current or last roll",
     "help-roll-resume": "continue a roll that has stopped, with the step that has failed",
-    "help-roll-abandon": "end the roll after its current step, and leave the cluster as it is then",
+    "help-roll-abandon": "end the roll after its current step. Only the groups that it has stopped are started again",
     "roll-usage": "give --run or --reboot to start a roll, or only one of --follow, --resume and --abandon",
     "roll-usage-place": "--place needs GROUP=NODE, not {text}",
 }
@@ -41,7 +41,8 @@ PREVIEW = {
     "roll-waits-first": "the roll waits before its first turn: {obstacle}",
     "roll-join-step": "make {node} take part in the roll",
     "roll-leave-step": "end the roll on {node}",
-    "roll-abandon-step": "End the roll. A command that is running is not interrupted, and no further step begins.",
+    "roll-abandon-step": "End the roll. A command that is running is not interrupted. If the roll has stopped groups, "
+    "their node then goes online to start them.",
 }
 
 REFUSALS = {
@@ -84,6 +85,8 @@ REFUSALS = {
     "roll-not-standby": "{node} is no longer in standby",
     "roll-group-remains": "{group} may still be running on {node}",
     "roll-check-fails": "the health checks of {group} do not pass on {node}",
+    "roll-checks-pending": "the health checks on {node} have yet to show the effect of the command",
+    "roll-config-error": "{location}: {error}",
     "roll-instance-missing": "{group} has not started on {node}",
     "roll-peer-missing": "{node} does not report on this roll",
 }

@@ -253,6 +253,18 @@ def test_power_loss_during_the_command_is_never_followed_by_another_turn(c: Data
 
 
 @pytest.mark.slow
+def test_group_never_moves_to_a_node_whose_check_the_command_has_broken() -> None:
+    checks = "checks:\n  backend: {run: test ! -e /var/log/check-fails}\n"
+    for c in run_cluster(PAIR, f"{checks}groups:\n  {VIP}: {{checks: [backend]}}\n"):
+        starts = len(c.starts())
+        result = roll(c, "--run", f"{RECORD_TURN}; touch /var/log/check-fails", "--timeout", "15s", "--yes")
+        assert result.code == 1 and "do not pass on node2" in result.out + result.err, result
+        assert roll(c, "--abandon", "--yes").code == 0 and c.hbctl("node1", "online", "node2").code == 0
+        assert "do not pass on node2" in roll(c, "--run", RECORD_TURN, "--yes").err
+        assert (list_turns(c), c.starts()[starts:]) == (["node2"], [])
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=("pair", "witness"))
 def test_manual_group_needs_its_own_consent_and_keeps_its_home(topology: Topology) -> None:
     for c in run_cluster(topology):

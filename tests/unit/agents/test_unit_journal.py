@@ -35,7 +35,7 @@ def test_lines_of_the_service_come_before_those_of_systemd() -> None:
 
 
 def test_systemd_does_not_displace_a_long_cause() -> None:
-    cause = CAUSE.ljust(MAX_SUMMARY_CHARS - len(TEST_FAILED) - 3, "0")
+    cause = CAUSE.ljust(MAX_SUMMARY_CHARS - len(TEST_FAILED) - 3, "x")
     assert summarize(cause, TEST_FAILED) == f"{cause} | {TEST_FAILED}"
 
 

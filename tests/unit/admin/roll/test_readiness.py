@@ -76,6 +76,15 @@ def test_pacemaker_replica_must_regain_its_promotion_score() -> None:
         assert (readiness.find_instance_obstacle(build_clone(score), "node2", state) is None) == is_ready
 
 
+@pytest.mark.parametrize(("score", "is_current"), [(None, False), (10, False), (100, False), (999, True), (1000, True)])
+def test_pacemaker_drbd_replica_needs_the_score_of_its_primary(score: int | None, is_current: bool) -> None:
+    status = build_clone(score)
+    assert find_code(status) == "", "the scores of other agents may differ"
+    resources = [replace(item, agent="ocf:linbit:drbd") for group in status.groups for item in group.resources[:1]]
+    code = find_code(change_group(status, DB, resources=resources))
+    assert code == ("" if is_current else "roll-replica-not-in-sync")
+
+
 def test_standby_may_stop_a_spare_instance_but_not_the_primary_or_a_group() -> None:
     status = build_clone(100)
     instance = PlannedEffect(kind="stop", subject=DB, node="node1")

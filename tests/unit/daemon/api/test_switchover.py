@@ -254,6 +254,8 @@ def test_roll_warns_of_the_only_replica_and_refuses_to_block_commits(sim: Majori
     assert roll.list_warnings(build_view(sim), ["node1"], reboots=True) == []
     leader = replace(build_report("node1", "node1"), strict=True)
     status = build_view(sim, node1=leader, node3=None)
+    with pytest.raises(ControlError, match="commit"):  # the third member is not known to run
+        roll.list_warnings(status, ["node2"], reboots=True)
     status = replace(status, groups=[replace(status.groups[0], prefer=["node1", "node2"])])
     (warning,) = roll.list_warnings(status, ["node2"], reboots=False)
     assert warning.code == "roll-patroni-strict-warning"
