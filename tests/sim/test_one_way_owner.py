@@ -6,15 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import GroupDef
+from hbcore.model.config import SECOND, GroupDef
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import SLOW_TIMING, build_cluster, with_ping_node, with_short_waits
+from tests.support.sim.configs import SLOW_TIMING, build_cluster, with_ping_node, with_short_waits, with_takeover_delay
 from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.invariants.majority import MajorityChecker
 
 
-def start_cluster(nodes: int) -> tuple[SimWorld, GroupDef]:
-    config = replace(build_cluster(nodes), timing=SLOW_TIMING)
+def start_cluster(nodes: int, delay_ns: int = 0) -> tuple[SimWorld, GroupDef]:
+    config = replace(with_takeover_delay(build_cluster(nodes), delay_ns), timing=SLOW_TIMING)
     world = SimWorld(with_short_waits(with_ping_node(config)), MajorityChecker())
     (group,) = world.config.groups
     for machine in world.machines:
@@ -60,6 +60,22 @@ def test_mute_owner_yields_to_a_restarted_peer_only_if_that_was_ready(
     world.run(30)
 
     assert world.active_nodes(group.name) == [standby.index if is_standby_ready else owner.index]
+    assert world.checker.violations == []
+
+
+@pytest.mark.parametrize("victim", [0, 1])
+def test_mute_owner_yields_a_delayed_group_only_after_its_delay(victim: int) -> None:
+    world, group = start_cluster(2, delay_ns=15 * SECOND)
+    owner, standby = world.machines
+    world.network.output_dropped.add(owner.index)
+    world.run(3)
+
+    world.crash(world.machines[victim], "pulse")
+    world.run(14)
+    assert world.active_nodes(group.name) == [owner.index]
+    world.run(40)
+
+    assert world.active_nodes(group.name) == [standby.index]
     assert world.checker.violations == []
 
 

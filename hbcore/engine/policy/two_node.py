@@ -186,14 +186,16 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     at the full rate only while it hears this node, has connectivity and can run the group.
 
     If all output is dropped instead, `_is_mute` applies only until the peer restarts, because its new heartbeats are
-    not trusted. Its last report must then have said that it was ready, unless it was shutting down.
+    not trusted. Its last report must then have said that it was ready, unless it was shutting down, or may have been
+    waiting for the end of a delay.
     """
     if group.exclusive or not _is_cut_off(inputs):
         return False
     if group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns):
         return True
     has_returned = state.peer.report.mode in (NodeMode.LEAVING, NodeMode.BYE)
-    return (inputs.peer_ready or has_returned) and _is_peer_waiting(state, group, now_ns)
+    is_delayed = group.definition.takeover_delay_ns > 0
+    return (inputs.peer_ready or has_returned or is_delayed) and _is_peer_waiting(state, group, now_ns)
 
 
 def _is_cut_off(inputs: DecisionInputs) -> bool:
@@ -205,10 +207,11 @@ def _is_peer_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the lost peer has connectivity, and only this node's replies keep it from taking over.
 
     Its probes are the evidence: a standby stops sending them within two deadtimes if it has no connectivity, and sends
-    them too rarely if it cannot run the group. With a delayed failover, they do not show that it may take over.
+    them too rarely if it cannot run the group. A peer that has just started also probes before it knows of a delay,
+    so the probes must outlast that. With manual failover, they may come from a node that is no longer the home.
     """
-    limit_ns = max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
-    return not group.definition.takeover_delay_ns and group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns
+    limit_ns = max(state.lease.grace_ns, 3 * state.lease.deadtime_ns) + group.definition.takeover_delay_ns
+    return not group.definition.has_manual_failover and group.address_probe.peer_waiting_for_ns(now_ns) >= limit_ns
 
 
 def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

@@ -168,12 +168,12 @@ def reset_unprobed_node(machine: SimMachine) -> None:
 
 
 def power_off_obstructing_node(machine: SimMachine) -> None:
-    """Power off a mute node of a pair whose new daemon keeps a group with a delayed failover (known-defects.md)."""
+    """Power off a mute node of a pair whose new daemon keeps a group with manual failover (known-defects.md)."""
     if machine.engine is None or machine.config.uses_majority:
         return
     is_mute = not machine.world.network.has_heartbeat_path(machine.index, machine.peer.index)
     for group in machine.engine.state.groups.values():
-        is_kept = is_mute and group.definition.takeover_delay_ns
+        is_kept = is_mute and group.definition.has_manual_failover
         if is_kept and group.phase is GroupPhase.FOUND and not group.exclusive:
             machine.power_off()
             return
