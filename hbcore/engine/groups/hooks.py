@@ -88,6 +88,8 @@ class GroupHooks(Struct):
             fault: Whether this node is unable to run the group; None if that is not known yet.
             leaving: hbcored is shutting down.
         """
+        if self.state == UNTRACKED and lifecycle.has_started and lifecycle.phase in ACTIVE_PHASES:
+            self.state = HookEvent.ACTIVE  # a restart in progress is no transition either
         phase, is_initial = lifecycle.phase, self.state in (UNTRACKED, COLD_START)
         if phase not in (*ACTIVE_PHASES, GroupPhase.PROBING):
             self._drop_active(lifecycle.log)
