@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS
+from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS, GroupHooks
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
 from hbcore.model.events import CheckChanged
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
@@ -81,6 +81,19 @@ def test_hooks_that_a_reload_adds_wait_for_the_next_transition() -> None:
     assert take_hooks(sim) == ["", ""]
     command(sim, "group-move", "node2")
     assert take_hooks(sim) == ["standby", "active"]
+
+
+def test_hooks_that_are_added_during_a_restart_do_not_run() -> None:
+    sim = MajoritySim(database_config(2))
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=SECOND)
+    command(sim, "group-restart", seconds=0.3)
+    engine = sim.node(1).engine
+    assert engine is not None
+    group, hooks = engine.state.groups[GROUP], GroupHooks()
+    for _ in range(200):
+        hooks.follow(group.lifecycle, with_hooks(sim.node(1).config).groups[0].hooks, fault=False, leaving=False)
+        sim.run(0.01)
+    assert (hooks.state, hooks.waiting) == (HookEvent.ACTIVE, [])
 
 
 @both_modes
