@@ -87,7 +87,7 @@ class ConfigLoader:
         parts.inputs.accepted_risks = config.accepted_risks
         parts.config_worker.set_digest(f"{config.digest():08x}")
         parts.secrets.set_config(config)
-        fence_devices = prepare_devices(config.fencing, Path(parts.hello.config_dir))
+        fence_devices = prepare_devices(config, Path(parts.hello.config_dir))
         parts.fencer.set_devices(fence_devices)
         parts.scsi_key.set_devices(fence_devices)
         parts.alerts.set_targets(config.list_alert_targets(parts.hello.node))

@@ -232,7 +232,7 @@ class DaemonParts:
         handover_files.restore_outputs(
             self.runtime / OUTPUT_FILE, self.runner.outputs, self.engine.state.groups, resumed=hello.resumed
         )
-        fence_devices = prepare_devices(config.fencing, Path(hello.config_dir))
+        fence_devices = prepare_devices(config, Path(hello.config_dir))
         self.fencer = Fencer(fence_devices, self._callbacks.step, self.tasks.spawn, hello.node)
         self.scsi_key = scsi_fencing.ScsiKeyMonitor(
             fence_devices,

@@ -764,6 +764,15 @@ class Respawn(Struct, frozen=True):
 RESET_ONLY_FENCE_AGENTS = ("fence_sbd",)
 
 
+# The stock agents that report a machine as off while its memory is saved, in the state that the comment names. Their
+# `on` then resumes the machine with its disks mounted.
+RESUMING_AGENTS = frozenset({
+    "fence_aliyun", "fence_aws", "fence_azure_arm",  # hibernated
+    "fence_pve", "fence_vbox", "fence_virsh", "fence_virt", "fence_xvm",  # saved
+    "fence_skalar", "fence_vmware", "fence_vmware_rest", "fence_vmware_soap", "fence_vmware_vcloud",  # suspended
+})  # fmt: skip
+
+
 class FenceDevice(Struct, frozen=True):
     """A fence agent (ClusterLabs "Fence Agent API") and its options for one node.
 
@@ -815,6 +824,11 @@ class FenceDevice(Struct, frozen=True):
     def lacks_disks(self) -> bool:
         """True for storage fencing that follows the groups, while none of them has a disk."""
         return self.follows_groups and not self.reserved_disks
+
+    @property
+    def may_resume(self) -> bool:
+        """True if the agent's `on` continues a suspended virtual machine instead of booting it."""
+        return self.agent in RESUMING_AGENTS
 
     @property
     def is_reset_only(self) -> bool:
@@ -891,6 +905,17 @@ class ClusterConfig(Struct, frozen=True):
     def display_name(self) -> str:
         """The name by which people know the cluster."""
         return self.label or self.cluster
+
+    @property
+    def effective_fencing(self) -> tuple[FenceDevice, ...]:
+        """The fence devices, of which none powers on a machine that may have been suspended.
+
+        A machine is silent while it is being suspended, so it is fenced. If the suspension completes first, the agent
+        reports success all the same, and nothing tells the saved machine from one that has lost power.
+        """
+        if self.is_never_paused:
+            return self.fencing
+        return tuple(replace(device, reboot=False) if device.may_resume else device for device in self.fencing)
 
     @property
     def storage_fenced_nodes(self) -> set[str]:

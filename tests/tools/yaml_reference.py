@@ -168,7 +168,7 @@ def _render_top_level_table(config: ClusterConfig) -> str:
             _format_literals(hbcore_yaml.VM_PAUSES_CHOICES),
             "`never`" if config.is_never_paused else "`possible`",
             "`never` states that no node is ever paused, suspended or restored with its memory. Only then is the "
-            "[watchdog](fencing.md#fencing-by-watchdog) of a virtual machine proof",
+            "[watchdog](fencing.md#fencing-by-watchdog) of a virtual machine proof, and a fenced one powered on again",
         ),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),
@@ -428,7 +428,7 @@ def _render_fence_table(device: FenceDevice) -> str:
         "action": (
             _format_literals(fence_devices.ACTIONS),
             "`reboot`" if device.reboot else "`off`",
-            "Whether the node is powered on again after it is fenced",
+            "Whether the node is powered on again after it is fenced. For a virtual machine, see `vm_pauses`",
         ),
         "timeout": ("duration", format_time(device.timeout_ns), "The timeout of each call of the agent"),
         "cuts_power": (

@@ -26,7 +26,7 @@ from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.model.config import SECOND, FenceDevice, SourceLocation
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import FenceNode, PermitFence
 from hbcore.model.events import Event, FenceDeviceReady, FenceFinished
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
@@ -59,13 +59,8 @@ AGENT_ENVIRONMENT = {
     # agent that does not know it could refuse it.
     "PCMK_service": "pacemaker-fenced",
 }
-# The stock agents that report a machine as off while its memory is saved, in the state that the comment names. Their
-# `off` then does nothing, and `on` resumes the machine with its disks mounted.
-RESUMING_AGENTS = frozenset({
-    "fence_aliyun", "fence_aws", "fence_azure_arm",  # hibernated
-    "fence_pve", "fence_vbox", "fence_virsh", "fence_virt", "fence_xvm",  # saved
-    "fence_skalar", "fence_vmware", "fence_vmware_rest", "fence_vmware_soap", "fence_vmware_vcloud",  # suspended
-})  # fmt: skip
+# A power operation outlives a daemon that stops. The next one assumes that it has ended after the timeout.
+TIME_LIMITER, TIME_LIMITER_MARGIN_S = ("/usr/bin/timeout", "--signal=KILL"), 0.2
 CANCELED = "cancelled"  # the error of an attempt that was called off
 
 
@@ -102,13 +97,8 @@ class _Attempt:
     """A request to fence a node, and what the engine has said about it since."""
 
     request: FenceNode
-    first_status: dict[FenceDevice, int] = field(default_factory=dict)  # the exit code of each device's first answer
     permitted: asyncio.Event = field(default_factory=asyncio.Event)
     canceled: asyncio.Event = field(default_factory=asyncio.Event)
-
-    def may_resume(self, device: FenceDevice) -> bool:
-        """True if `on` could continue a suspended machine, because this attempt has not powered it off."""
-        return device.agent in RESUMING_AGENTS and self.first_status.get(device) == EXIT_OFF
 
     async def run_until_canceled(self, work: Coroutine[Any, Any, str]) -> str:
         """Return the result of `work`, or abandon it and return CANCELED. It must not change the node's power."""
@@ -292,9 +282,10 @@ class Fencer:
                 self._report_success(request, devices)
                 await asyncio.sleep(request.min_off_ns / SECOND)
             for device in fenced:  # storage fencing needs no "on": the node reboots and registers its key itself
-                power_on = (device.reboot and not request.keep_off) or fenced != devices
-                if power_on and not (device.is_storage_fence or device.is_reset_only or attempt.may_resume(device)):
-                    await self._power_on(device)  # also after a partial batch: the node needs all its power supplies
+                lacks_supply = fenced != devices and not device.may_resume  # after a partial batch
+                power_on = (device.reboot and not request.keep_off) or lacks_supply
+                if power_on and not (device.is_storage_fence or device.is_reset_only):
+                    await self._power_on(device)
             if fenced == devices:
                 return
         self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no fence device"))
@@ -339,7 +330,7 @@ class Fencer:
             remaining = batch[len(fenced) :]
             if any(spent_ns[device] >= device.timeout_ns for device in remaining):
                 break
-            if error := await attempt.run_until_canceled(self._query_devices(attempt, remaining, spent_ns)):
+            if error := await attempt.run_until_canceled(self._query_devices(remaining, spent_ns)):
                 continue
             if error := await attempt.run_until_canceled(self._await_permission(attempt, batch)):
                 break
@@ -370,20 +361,20 @@ class Fencer:
         await asyncio.sleep(max(device.delay_ns for device in batch) / SECOND)
         return ""
 
-    async def _query_devices(
-        self, attempt: _Attempt, devices: list[FenceDevice], spent_ns: dict[FenceDevice, int]
-    ) -> str:
+    async def _query_devices(self, devices: list[FenceDevice], spent_ns: dict[FenceDevice, int]) -> str:
         """Return "" if each device answers a status query, whether with "on" or "off". Add the times to `spent_ns`."""
         for device in devices:
             if device not in self.results:
                 return CANCELED
             began_ns = time.monotonic_ns()
-            code, output = await self._ask_status(device, spent_ns[device])
+            if device.agent == "fence_sbd":  # its `status` needs every disk, and its `reboot` only a majority
+                code, output = await run_fence_agent(device, "list", spent_ns=spent_ns[device])
+            else:
+                code, output = await self._ask_status(device, spent_ns[device])
             spent_ns[device] += time.monotonic_ns() - began_ns
             if code not in (0, EXIT_OFF):
                 self._record(device, output)
                 return _attribute_error(device, output)
-            attempt.first_status.setdefault(device, code)
         return ""
 
     async def _await_permission(self, attempt: _Attempt, batch: list[FenceDevice]) -> str:
@@ -414,12 +405,12 @@ def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> 
     )
 
 
-def prepare_devices(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
+def prepare_devices(config: ClusterConfig, config_dir: Path) -> tuple[FenceDevice, ...]:
     """Return the devices for a `Fencer`, without line numbers and groups, which must not make one another device.
 
     Storage fencing is left out until a group has a disk. Its agent would look for the volumes of clustered LVM instead.
     """
-    usable = tuple(device for device in devices if not device.lacks_disks)
+    usable = tuple(device for device in config.effective_fencing if not device.lacks_disks)
     resolved = resolve_secret_paths(usable, config_dir)
     return tuple(replace(device, location=SourceLocation(""), covered_groups=()) for device in resolved)
 
@@ -561,15 +552,17 @@ async def run_fence_agent(device: FenceDevice, action: str, *, spent_ns: int = 0
         return 1, f"{error.filename}: {error.strerror}"
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
     params = [("action", action), ("nodename", device.node), *options, *secrets]
+    timeout_s = (device.timeout_ns - spent_ns) / SECOND
+    is_query = action in ("status", "list")
     try:
         result = await run_process(
-            [path],
-            (device.timeout_ns - spent_ns) / SECOND,
+            [path] if is_query else [*TIME_LIMITER, f"{timeout_s + TIME_LIMITER_MARGIN_S:.3f}", path],
+            timeout_s,
             stdin="".join(f"{name}={value}\n" for name, value in params).encode(),
             env={"PATH": SEARCH_PATH, **AGENT_ENVIRONMENT},
             max_stderr=MAX_STDERR_BYTES,
             # A daemon that stops must not interrupt a power operation.
-            kill="group" if action == "status" else "group-on-timeout",
+            kill="group" if is_query else "group-on-timeout",
         )
     except OSError as error:  # its interpreter is missing, or no process can be created now
         return 1, f"{path}: {error.strerror}"

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import select
+import subprocess
+import sys
 import time
 from collections.abc import Coroutine
 from pathlib import Path
@@ -16,6 +19,7 @@ from hbcore.daemon.drivers import fencing
 from hbcore.model.config import SECOND, FenceDevice, SourceLocation
 from hbcore.model.effects import FenceNode, PermitFence
 from hbcore.model.events import Event, FenceDeviceReady, FenceFinished
+from tests.support.engine.majority import database_config
 from tests.support.wait import async_until
 
 REQUEST = FenceNode("node1", 7)
@@ -73,6 +77,10 @@ async def run_fence(*devices: FenceDevice, status_only: bool = False) -> FenceFi
     return await Attempt(*devices, request=replace(REQUEST, status_only=status_only)).finish()
 
 
+def prepare(device: FenceDevice, folder: Path, **settings: Any) -> tuple[FenceDevice, ...]:
+    return fencing.prepare_devices(replace(database_config(2), fencing=(device,), **settings), folder)
+
+
 def read_actions(folder: Path, name: str = "fence_a") -> str:
     """Return the actions with which the agent has been called, separated by spaces."""
     return " ".join((folder / f"{name}.log").read_text().replace("action=", "").split())
@@ -85,13 +93,32 @@ async def test_fencing_asks_powers_off_checks_status_and_powers_on(bin: Path) ->
     assert (bin / "fence_a.given").read_text() == "nodename=node1\nip=10.0.0.11\n"
 
 
-@pytest.mark.parametrize(("was_on", "actions"), [(False, "status off status"), (True, "status off status on")])
-async def test_virtual_machine_that_was_reported_off_is_not_resumed(bin: Path, was_on: bool, actions: str) -> None:
-    write_agent(bin, "fence_virsh", query='[ -e "$0.on" ] && exit 0', off='rm -f "$0.on"')
-    if was_on:
-        (bin / "fence_virsh.on").touch()
-    assert await run_fence(FenceDevice("node1", "fence_virsh")) == FenceFinished("node1", 7)
+@pytest.mark.parametrize(("is_never_paused", "actions"), [(False, "status off status"), (True, "status off status on")])
+async def test_virtual_machine_that_may_be_suspended_is_not_resumed(
+    bin: Path, is_never_paused: bool, actions: str
+) -> None:
+    write_agent(bin, "fence_virsh", query='[ -e "$0.saved" ] || { touch "$0.saved"; exit 0; }')
+    devices = prepare(FenceDevice("node1", "fence_virsh"), bin, is_never_paused=is_never_paused)
+    assert await run_fence(*devices) == FenceFinished("node1", 7)
     assert read_actions(bin, "fence_virsh") == actions
+
+
+async def test_sbd_fences_although_a_missing_disk_fails_its_status(bin: Path) -> None:
+    write_agent(bin, "fence_sbd", status=1)
+    assert await run_fence(FenceDevice("node1", "fence_sbd")) == FenceFinished("node1", 7)
+    assert read_actions(bin, "fence_sbd") == "list reboot"
+
+
+def test_agent_ends_after_its_timeout_without_the_daemon(bin: Path) -> None:
+    os.mkfifo(bin / "fence_a.fifo")
+    write_agent(bin, off='sleep 600 >"$0.fifo"')
+    program = (
+        f"from {fencing.__name__} import *; import {fencing.__name__} as module; module.SEARCH_PATH += ':{bin}';"
+        "asyncio.run(run_fence_agent(FenceDevice('node1', 'fence_a', timeout_ns=2 * SECOND), 'off'))"
+    )
+    with subprocess.Popen([sys.executable, "-c", program]) as daemon, (bin / "fence_a.fifo").open() as output:
+        daemon.kill()
+        assert select.select([output], [], [], 30)[0] == [output]
 
 
 async def test_device_that_reports_power_on_fails_and_the_next_is_tried(bin: Path) -> None:
@@ -272,11 +299,11 @@ async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
 ) -> None:
     write_agent(bin, off='until [ -e "$0.go" ]; do sleep 0.01; done')
     old = FenceDevice("node1", "fence_a", (("port", "1"),))
-    attempt = Attempt(*fencing.prepare_devices((old,), bin))
+    attempt = Attempt(*prepare(old, bin))
     fencer = attempt.fencer
     await async_until(lambda: attempt.answers and "off" in read_actions(bin))
     new = replace(old, options=(("port", port),), location=SourceLocation("hbcore.yaml", 4))
-    fencer.set_devices(fencing.prepare_devices((new,), bin))
+    fencer.set_devices(prepare(new, bin))
     (bin / "fence_a.go").touch()
     assert (await attempt.finish() == FenceFinished("node1", 7)) is succeeds
     assert (bin / "fence_a.log").read_text().split()[-1] == "action=on"
@@ -313,7 +340,7 @@ async def test_sbd_that_stops_during_the_wait_for_a_turn_gets_no_message(bin: Pa
     await async_until(lambda: attempt.answers)
     attempt.fencer.permit(PermitFence("node1", lacks_sbd=True))
     assert (await attempt.finish()).error
-    assert read_actions(bin, "fence_sbd") == "status"
+    assert read_actions(bin, "fence_sbd") == "list"
 
 
 def make_sbd_device(folder: Path, msgwait_s: int, **options: str) -> FenceDevice:
