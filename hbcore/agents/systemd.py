@@ -51,7 +51,8 @@ INTERRUPT_GRACE_S = 3.0  # from SIGTERM to SIGKILL for an interrupted start; wel
 TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
 SPARED_SUB_STATES = ("running", "stop", "stop-post")  # the start has completed after all, or a stop command runs
 SIGTERM_SUB_STATES = ("stop-sigterm", "final-sigterm")  # systemd only waits for the processes to exit
-CRASH_GRACE_S = 90.0  # systemd's DefaultTimeoutStopSec=
+DEFAULT_STOP_TIMEOUT_S = 90.0  # systemd's DefaultTimeoutStopSec=
+CRASH_GRACE_S = DEFAULT_STOP_TIMEOUT_S
 STOP_DEPENDENCIES = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")  # systemd.unit(5)
 
 NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
@@ -141,13 +142,23 @@ class SystemdDriver:
                 state = await self._read_property(unit, "ActiveState")
                 if state not in ("active", "reloading", "refreshing", "deactivating"):
                     return 0
-                limit_us = int(await self._read_property(unit, "TimeoutStopUSec", "Service"))
-                limit_s = INFINITE_TIMEOUT_S if limit_us == USEC_INFINITY else limit_us / 1e6
+                limit_s = await self._read_stop_timeout(unit)
                 if state == "deactivating":
                     began_us = int(await self._read_property(unit, "StateChangeTimestampMonotonic"))
                     limit_s -= time.monotonic() - began_us / 1e6
                 return max(limit_s + STOP_MARGIN_S, 0)
         return 0
+
+    async def read_stop_limit(self, unit: str) -> float:
+        """Return the seconds that a whole stop of a service may take; systemd's default if that is unknown."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(STOP_QUERY_TIMEOUT_S):
+                return await self._read_stop_timeout(unit) + STOP_MARGIN_S
+        return DEFAULT_STOP_TIMEOUT_S + STOP_MARGIN_S
+
+    async def _read_stop_timeout(self, unit: str) -> float:
+        limit_us = int(await self._read_property(unit, "TimeoutStopUSec", "Service"))
+        return INFINITE_TIMEOUT_S if limit_us == USEC_INFINITY else limit_us / 1e6
 
     async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
         """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.

@@ -14,6 +14,7 @@ from msgspec import Struct
 from hbcore.admin.export import corosync, fencing, placement, resources
 from hbcore.admin.export.conversion import Conversion, Handover, add_attributes, format_duration
 from hbcore.admin.export.corosync import NodeAddresses
+from hbcore.admin.export.operators import check_operators
 from hbcore.admin.export.source import ExportSource
 from hbcore.agents.lookup import AgentPaths
 from hbcore.model.config import SECOND, Problem, has_errors
@@ -103,6 +104,7 @@ def export_pacemaker(
     fencing.check_protection(conversion, nodes)
     _add_properties(conversion, fencing.add_devices(conversion), known_properties)
     _report_node_settings(conversion)
+    conversion.problems += check_operators()
     problems = tuple(sorted(conversion.problems, key=lambda p: (p.location.file, p.location.line)))
     if has_errors(problems):
         return PacemakerExport(problems)

@@ -33,6 +33,9 @@ def check_protection(conversion: Conversion, nodes: Sequence[str]) -> None:
     if config.fencing:
         if unfenced := _list_unfenced(config, nodes):
             conversion.error(source.locate_key("fencing"), "export-unfenced-nodes", nodes=", ".join(unfenced))
+        for group in config.groups:  # Pacemaker takes a lockout as proof for every group
+            if not all(config.is_lockout_proof(node, group) for node in config.storage_fenced_nodes & {*group.prefer}):
+                conversion.error(group.location, "export-lockout-uncovered", group=group.display_name)
         return
     for group in config.groups:
         if group.exclusive:
@@ -57,7 +60,7 @@ def _get_head_start_ns(config: ClusterConfig) -> int:
 def add_devices(conversion: Conversion) -> dict[str, str]:
     """Add the fence devices and their levels, and return the cluster properties that they need."""
     config = conversion.config
-    powers_on = any(device.reboot for device in config.fencing)
+    powers_on = any(device.reboot for device in config.effective_fencing)
     protected = _choose_protected_node(config)
     head_start_ns = _get_head_start_ns(config)
     location = conversion.source.locate_key("timing", "fence_delay")
@@ -65,7 +68,7 @@ def add_devices(conversion: Conversion) -> dict[str, str]:
         conversion.note(location, "export-omitted", setting="fence_delay")
     topology = Element("fencing-topology")
     for node in config.fenceable_nodes:
-        devices = [device for device in config.fencing if device.node == node]
+        devices = [device for device in config.effective_fencing if device.node == node]
         first_delay_ns = head_start_ns if node == protected else devices[0].delay_ns
         _add_levels(conversion, topology, devices, first_delay_ns, powers_on=powers_on)
     if len(topology):

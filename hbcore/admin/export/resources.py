@@ -7,6 +7,7 @@ scripts and cannot run those in resource.d, so the OCF agent in `scripts/script-
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
@@ -15,7 +16,8 @@ from hbcore.admin.export.conversion import Conversion, add_attributes, format_du
 from hbcore.agents import lookup, ocf, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent
-from hbcore.model.config import DEFAULT_RESOURCE_POLICY, Address, GroupDef, OnFail, Resource, SourceLocation
+from hbcore.agents.systemd import SystemdDriver
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Address, GroupDef, OnFail, Resource, SourceLocation
 from hbcore.pacemaker.cib import policies
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.paths import get_config_dir
@@ -56,6 +58,7 @@ def add_groups(conversion: Conversion, paths: AgentPaths) -> None:
 def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, paths: AgentPaths) -> Element | None:
     """Return the primitive for a resource, or report why there is none."""
     location = conversion.source.locate_resource(group, resource)
+    stop_ns = resource.policy.stop_ns
     if resource.address is not None:
         resource_id = conversion.claim_id(f"ip-{resource.address.ip}")
         primitive = conversion.build_primitive(resource_id, _describe_address(resource.address), location)
@@ -77,7 +80,10 @@ def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, p
             if name in secrets or (spec.agent == SCRIPT_AGENT and (name.startswith("env") or find_secrets([value])))
         ]
         primitive = conversion.build_primitive(resource_id, spec, location, secret_names)
-    _apply_policy(primitive, resource)
+        if spec.agent[0] == "systemd" and agent.name.endswith(".service"):
+            # hbcored waits as long as the unit allows. Pacemaker would fence the node as soon as its own timeout ends.
+            stop_ns = max(stop_ns, round(asyncio.run(SystemdDriver().read_stop_limit(agent.name)) * SECOND))
+    _apply_policy(primitive, resource, stop_ns)
     _report_unsupported_policy(conversion, resource, location)
     if resource in group.disabled:
         add_attributes(primitive, "meta_attributes", {"target-role": "Stopped"})
@@ -179,11 +185,11 @@ def _report_unsupported_policy(conversion: Conversion, resource: Resource, locat
         conversion.error(location, "export-per-node", resource=resource.name)
     if resource.policy.settle_ns > DEFAULT_RESOURCE_POLICY.settle_ns:
         conversion.warning(location, "export-settle", resource=resource.name)
-    if resource.policy.kill_after_ns:
+    if resource.kill_after_ns:
         conversion.warning(location, "export-kill-after", resource=resource.name)
 
 
-def _apply_policy(primitive: Element, resource: Resource) -> None:
+def _apply_policy(primitive: Element, resource: Resource, stop_ns: int) -> None:
     policy = resource.policy
     is_ignored = resource.is_notifier or policy.on_fail is OnFail.IGNORE
     policies.set_policy(
@@ -191,7 +197,7 @@ def _apply_policy(primitive: Element, resource: Resource) -> None:
         {
             "monitor_interval": format_duration(policy.monitor_ns) if policy.monitor_ns else "",
             "start_timeout": format_duration(policy.start_ns),
-            "stop_timeout": format_duration(policy.stop_ns),
+            "stop_timeout": format_duration(stop_ns),
             "monitor_timeout": format_duration(policy.status_ns),
             "failure_timeout": format_duration(policy.failure_timeout_ns),
             "on_fail": OnFail.IGNORE if is_ignored else policy.on_fail,

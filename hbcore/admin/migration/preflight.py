@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import grp
 import hashlib
 import os
-import pwd
 import re
 import shutil
 from collections.abc import Mapping, Sequence
@@ -21,6 +19,7 @@ from hbcore.admin.export import fencing
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import AUTHKEY, CIB_XML, COROSYNC_CONF, SECRETS_DIR, export_pacemaker
 from hbcore.admin.export.corosync import parse_addresses
+from hbcore.admin.export.operators import check_operators
 from hbcore.admin.export.resources import SCRIPT_AGENT
 from hbcore.admin.export.source import load_source
 from hbcore.admin.migration import cib, storage
@@ -31,7 +30,6 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import HandoverExport, MigratedResource, MigrationPlan
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.procfs import read_text
@@ -79,7 +77,7 @@ def export_handover(addresses: Sequence[str], *, trusts_witnesses: bool) -> Hand
     config = source.config
     if status.node in config.witnesses:
         _check_cluster(config, status)
-        return HandoverExport(findings=_check_operators())
+        return HandoverExport(findings=[_to_finding(problem) for problem in check_operators()])
     handover = Handover(
         frozenset(item.subject for item in status.state_overrides if item.kind == "standby"),
         frozenset(item.subject for item in status.state_overrides if item.kind == "stopped"),
@@ -94,7 +92,6 @@ def export_handover(addresses: Sequence[str], *, trusts_witnesses: bool) -> Hand
         trusts_witnesses=trusts_witnesses,
     )
     findings = [_to_finding(problem) for problem in export.problems if problem.code != "export-alerts"]
-    findings += _check_operators()
     if export.is_refused:
         return HandoverExport(findings=findings)
     _check_cluster(config, status)  # only now, so that nobody repairs a cluster that cannot be migrated anyway
@@ -149,17 +146,6 @@ def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:
     for pin in status.location_overrides:
         if pin.expires:
             raise ControlError("migration-pin-expires", group=status.display_names.get(pin.group, pin.group))
-
-
-def _check_operators() -> list[ConfigFinding]:
-    """Refuse while hbcored has operators, because Pacemaker lets their group run any program as root."""
-    if (gid := lookup_gid(OPERATOR_GROUP)) is None:
-        return []
-    users = {*grp.getgrgid(gid).gr_mem, *(user.pw_name for user in pwd.getpwall() if user.pw_gid == gid)}
-    names = ", ".join(sorted(users - {storage.CIB_USER, "root"}))
-    text = coded("migration-operators", users=names)
-    error = ConfigFinding(severity="error", code="migration-operators", text=text, location="/etc/group")
-    return [error] if names else []
 
 
 def _to_finding(problem: Problem) -> ConfigFinding:

@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.admin.export.convert import AUTHKEY, CIB_XML, COROSYNC_CONF, SCRIPT_AGENT_FILE
+from hbcore.admin.export.operators import CIB_USER
 from hbcore.admin.export.resources import SCRIPT_AGENT
 from hbcore.agents import ocf
 from hbcore.api.errors import ControlError
@@ -31,7 +32,6 @@ from hbcore.trusted_paths import open_path
 
 COROSYNC_DIR, PACEMAKER_DIR = Path("/etc/corosync"), Path("/var/lib/pacemaker")
 CIB_PATH = PACEMAKER_DIR / "cib" / CIB_XML
-CIB_USER = "hacluster"
 AGENT_STATE_DIR = Path("/run/resource-agents")  # HA_RSCTMP under Pacemaker
 _DESTINATIONS = {
     COROSYNC_CONF: (COROSYNC_DIR / COROSYNC_CONF, 0o644),

@@ -35,6 +35,8 @@ REFUSALS = {
     "as soon as its node is unreachable: add a fence device for each node with `hbctl fence add`",
     "export-unfenced-nodes": "there is no fence device for {nodes}, and Pacemaker recovers nothing until a lost node "
     "is fenced: add one with `hbctl fence add`",
+    "export-lockout-uncovered": "group {group} writes to more than the reserved disks, but Pacemaker would start it "
+    "while a node that is only locked out still runs it: replace storage fencing with a device that cuts power",
     "export-witness-untrusted": "as a Pacemaker node, witness {nodes} would have the passwords and root access to the "
     "servers: add --trust-witness if it is as well protected as they are",
     "export-guard-required": "group {group} requires the kernel guard, which Pacemaker lacks: add a fence device for "

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import grp
 import subprocess
 from pathlib import Path
+from unittest.mock import AsyncMock
 from xml.etree.ElementTree import Element
 
 import pytest
 
+from hbcore.admin.export import operators
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import PacemakerExport
 from hbcore.admin.migration import cib as migration
 from hbcore.agents.exit_status import AgentClass, classify_status
+from hbcore.agents.systemd import SystemdDriver
 from hbcore.model.config import Severity
 from hbcore.model.events import RUNNING_OUTCOMES, OperationOutcome
 from hbcore.pacemaker.cib import policies, primitives
@@ -21,6 +25,7 @@ from tests.support.config.export import export, install_agent, render_fencing, w
 from tests.support.paths import ROOT
 
 VIP = "node1 10.0.0.100/24"
+LOCKOUT = "fencing: {node1: {agent: fence_scsi, devices: /dev/sdb}, node2: {agent: fence_scsi, devices: /dev/sdb}}\n"
 FENCING = render_fencing(["node1", "node2"])
 CHECK = "checks: {web: {tcp: 'localhost:80'}}\n"
 SCRIPT_AGENT = ROOT / "hbcore/admin/export/scripts/script-agent"
@@ -51,6 +56,7 @@ def read_pairs(parent: Element, path: str) -> dict[str, str]:
     [
         (f"{VIP} mysql", "", "haresources:1 export-exclusive-unfenced"),
         (VIP, render_fencing(["node1"]), "hbcore.yaml:2 export-unfenced-nodes"),
+        (f"{VIP} mysql", LOCKOUT + options("local_data: accept"), "haresources:1 export-lockout-uncovered"),
         (VIP, "guard: required", "hbcore.yaml:2 export-guard-required"),
         (VIP, options("name: web", "failover: manual"), "hbcore.yaml:5 export-takeover"),
         (VIP, options("failover: after 5m"), "hbcore.yaml:4 export-takeover"),
@@ -157,7 +163,8 @@ def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path
       node2:
         - {agent: fence_ipmilan, ip: 10.9.0.2, action: off, timeout: 30}
         - together: [{agent: fence_apc, ip: 10.9.0.8, plug: 2}, {agent: fence_apc, ip: 10.9.0.9, plug: 2}]"""
-    config_dir = write_cluster(tmp_path, "node2 10.0.0.100/24 httpd", f"{yaml}\n{options('exclusive: true')}")
+    config_dir = write_cluster(tmp_path, "node2 10.0.0.100/24 Filesystem::/dev/sdb::/srv::ext4", yaml)
+    install_agent(config_dir, "Filesystem")
     assert list_problems(export(config_dir, Handover()), Severity.ERROR) == ["hbcore.yaml:3 export-unfencing"]
     cib = read_cib(export(config_dir))
     levels = [(level.get("target"), level.get("index"), level.get("devices")) for level in cib.iter("fencing-level")]
@@ -168,6 +175,31 @@ def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path
     assert {"key": "a1", "pcmk_host_list": "node1", "provides": "unfencing"}.items() <= devices["fence-node1"].items()
     assert devices["fence-node2"]["pcmk_off_timeout"] == "30s"
     assert {"stonith-enabled": "true", "fence-reaction": "panic"}.items() <= read_pairs(cib, ".//crm_config/*").items()
+
+
+@pytest.mark.parametrize(("yaml", "action"), [("", "off"), ("vm_pauses: never", None)])
+def test_virtual_machine_that_may_be_suspended_stays_off(yaml: str, action: str | None, tmp_path: Path) -> None:
+    cib = read_cib(export(write_cluster(tmp_path, VIP, FENCING.replace("fence_ipmilan", "fence_virsh") + yaml)))
+    assert read_pairs(cib, ".//primitive[@id='fence-node1']/*").get("pcmk_reboot_action") == action
+
+
+@pytest.mark.parametrize(("own", "unit_s", "expected"), [(60, 900, "910s"), (60, 5, "60s"), (2000, 900, "2000s")])
+def test_stop_of_a_unit_may_take_as_long_as_with_hbcored(
+    own: int, unit_s: int, expected: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(SystemdDriver, "_read_property", AsyncMock(return_value=unit_s * 10**6))
+    yaml = FENCING + options(f"resources: {{queue: {{stop_timeout: {own}}}}}")
+    cib = read_cib(export(write_cluster(tmp_path, f"{VIP} systemd:queue", yaml)))
+    assert [op.get("timeout") for op in cib.iterfind(".//primitive[@id='queue']//op[@name='stop']")] == [expected]
+
+
+@pytest.mark.parametrize(("members", "is_refused"), [(["hacluster"], False), (["hacluster", "alice"], True)])
+def test_operator_who_would_become_an_admin_is_refused(
+    members: list[str], is_refused: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operators, "lookup_gid", lambda name: 54321)
+    monkeypatch.setattr(grp, "getgrgid", lambda gid: grp.struct_group(("haclient", "x", gid, members)))
+    assert export(write_cluster(tmp_path, VIP)).is_refused == is_refused
 
 
 def test_witness_without_fence_device_becomes_a_quorum_device(tmp_path: Path) -> None:
