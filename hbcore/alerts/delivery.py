@@ -18,7 +18,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, get_args
-from urllib.parse import unquote, urlsplit
+from urllib.parse import unquote
 
 import msgspec
 from msgspec import Struct
@@ -52,7 +52,7 @@ class AlertDestination(Struct, frozen=True):
 
     Attributes:
         location: Where it is configured, as FILE:LINE.
-        host: Its scheme and host, without secrets.
+        host: Its scheme and, for a webhook, its host.
         secrets: The parts of its URL to redact from error messages.
         notifier: The `Webhook`, or the apprise plugin instance that sends to it.
     """
@@ -166,8 +166,7 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     if isinstance(notifier, Webhook):
         host = notifier.origin
     elif isinstance(notifier, apprise.NotifyBase):
-        redacted_url = urlsplit(_format_private_url(notifier))
-        host = f"{target.to.partition('://')[0]}://{redacted_url.netloc.rpartition('@')[2]}"
+        host = f"{target.to.partition('://')[0]}://"  # some services have a secret in its place, such as ntfy's topic
     else:
         raise InvalidAlertTargetError(coded("alert-unsupported-url"))
     tokens = {
@@ -181,10 +180,6 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
         tuple(token for token in tokens if token not in host),
         notifier,
     )
-
-
-def _format_private_url(notifier: Any) -> str:
-    return str(notifier.url(privacy=True))
 
 
 def format_location(location: SourceLocation) -> str:

@@ -97,7 +97,7 @@ def post_alert(webhook: Webhook, title: str, message: str, kind: AlertKind, fiel
             with opener.open(request, timeout=TIMEOUT_S) as response:
                 status, reason, location = response.status, response.reason, response.headers["Location"]
                 # A proxy that asks for a login redirects just like a receiver that has accepted the alert.
-                if data is None and status == 200 and response.headers.get_content_type() == "text/html":
+                if current is not webhook and status == 200 and response.headers.get_content_type() == "text/html":
                     return "HTTP redirect to a web page"
             moved = parse_webhook(urljoin(url, location)) if location else None
             if moved is None or status not in (*_RESEND_STATUSES, *_RESULT_STATUSES):

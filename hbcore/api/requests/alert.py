@@ -21,7 +21,7 @@ class AlertRecipient(TextStruct, frozen=True, kw_only=True):
             followed by a digest.
         node: The node that reports it.
         location: Where its URL is stored, as FILE:LINE.
-        target: Its scheme and host, followed by `location`.
+        target: Its scheme, with the host of a webhook, followed by `location`.
         error: Why it is unusable or, in a test, why the alert was not delivered; otherwise "".
     """
 

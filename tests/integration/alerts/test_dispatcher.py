@@ -621,6 +621,13 @@ def test_secrets_file_is_validated_and_tokens_are_not_leaked(secret: Path) -> No
     assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(results)
 
 
+@pytest.mark.parametrize("prefix", ["https://ntfy.sh/", "ntfy://", "ntfys://"])
+def test_topic_that_is_the_only_credential_is_not_shown(prefix: str) -> None:
+    destination = delivery.parse_destination(AlertTarget(f"{prefix}hushhushtopic"))
+    assert "hushhush" not in destination.host
+    assert "hushhushtopic" in destination.secrets
+
+
 def test_acknowledged_alarm_is_notified_only_if_a_service_goes_down() -> None:
     failed = alarm("why-start-failed-here", "web")
     current_ack = Acknowledgment(

@@ -129,9 +129,10 @@ async def test_redirect_is_followed_and_credentials_stay_with_their_receiver(sta
     assert other.bodies == [first.bodies[0] if method == "POST" else b""]
 
 
-async def test_redirect_to_a_login_page_is_a_failure() -> None:
+@pytest.mark.parametrize("status", [301, 302, 307])
+async def test_redirect_to_a_login_page_is_a_failure(status: int) -> None:
     receiver = Receiver(
-        {"/a": "302 Found\r\nLocation: /login", "/login": "200 OK\r\nContent-Type: text/html; charset=utf-8"}
+        {"/a": f"{status} Moved\r\nLocation: /login", "/login": "200 OK\r\nContent-Type: text/html; charset=utf-8"}
     )
     async with listening(receiver.handler) as port:
         assert await send(f"http://127.0.0.1:{port}/a") == "HTTP redirect to a web page"
