@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING
 from hbcore.agents import orphans
 from hbcore.agents.script import ScriptRun, lookup_user
 from hbcore.checker.protocol import MAX_OUTPUT_CHARS
-from hbcore.checks.base import CheckResult, HealthCheck, make_result
-from hbcore.checks.runner import LOCAL_ERRNOS, CheckNotRunError
+from hbcore.checks.base import CheckNotRunError, CheckResult, HealthCheck, make_result
+from hbcore.checks.runner import LOCAL_ERRNOS
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import NEVER
 from hbcore.model.events import OperationOutcome

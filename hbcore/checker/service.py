@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 from hbcore.checker.local import CommandChecker, UnitChecker, check_link
 from hbcore.checker.protocol import REPORT_INTERVAL_S, CheckerSetup, CheckReport, CheckRequest
-from hbcore.checks.base import CheckResult, HealthCheck
+from hbcore.checks.base import CheckNotRunError, CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
 from hbcore.checks.patroni import check_patroni
-from hbcore.checks.runner import CheckImplementation, CheckNotRunError, CheckRunner
+from hbcore.checks.runner import CheckImplementation, CheckRunner
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import SECOND, CheckDef, CheckKind
 from hbcore.service_profiles import RecoveryQuery

@@ -81,6 +81,10 @@ class CheckResult(Struct, frozen=True):
     args: tuple[tuple[str, str], ...] = ()
 
 
+class CheckNotRunError(Exception):
+    """A check could not run because of a local error, such as a lack of sockets. The server's health is unknown."""
+
+
 class CheckFailedError(Exception):
     """The server failed its check. `result` has the given message code and arguments."""
 

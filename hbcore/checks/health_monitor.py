@@ -13,8 +13,8 @@ from collections.abc import Callable, Collection, Iterable
 
 from msgspec import Struct
 
-from hbcore.checks.base import CheckResult, HealthCheck, make_result
-from hbcore.checks.runner import CheckNotRunError, CheckRunner
+from hbcore.checks.base import CheckNotRunError, CheckResult, HealthCheck, make_result
+from hbcore.checks.runner import CheckRunner
 
 TIMEOUT_SLACK_S = 0.5  # a timeout that fires later than this indicates a local stall
 JITTER = 0.1  # the maximum fraction by which an interval is shortened, to spread out thousands of checks

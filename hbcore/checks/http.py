@@ -87,7 +87,7 @@ class HttpChecker:
             headers={"Host": check.host if is_virtual_host else url.host_port_subcomponent or ""},
             proxy=server if proxied else None,
             allow_redirects=False,
-            ssl=get_tls_context(check),
+            ssl=get_tls_context(check) if url.scheme == "https" else False,
             server_hostname=None if url.host == check.ip else url.host,
         ) as response:
             body = await read_body(response.content)

@@ -12,7 +12,14 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
 from typing import Self
 
-from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, describe_os_error, make_result
+from hbcore.checks.base import (
+    CheckFailedError,
+    CheckNotRunError,
+    CheckResult,
+    HealthCheck,
+    describe_os_error,
+    make_result,
+)
 from hbcore.checks.dns import check_dns
 from hbcore.checks.external import check_external
 from hbcore.checks.ftp import check_ftp
@@ -27,10 +34,6 @@ from hbcore.checks.stream import check_connect
 LOCAL_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL)
 
 CheckImplementation = Callable[[HealthCheck], Awaitable[CheckResult]]
-
-
-class CheckNotRunError(Exception):
-    """A check could not run because of a local error, such as a lack of sockets. The server's health is unknown."""
 
 
 class CheckRunner:

@@ -14,7 +14,15 @@ from contextlib import asynccontextmanager
 from functools import lru_cache
 from typing import Any, Protocol
 
-from hbcore.checks.base import MAX_BODY_BYTES, SYSTEM_CA, CheckFailedError, CheckResult, HealthCheck, make_result
+from hbcore.checks.base import (
+    MAX_BODY_BYTES,
+    SYSTEM_CA,
+    CheckFailedError,
+    CheckNotRunError,
+    CheckResult,
+    HealthCheck,
+    make_result,
+)
 
 MAX_TLS_CONTEXTS = 64
 MAX_LINE_BYTES = 8 * 1024
@@ -35,8 +43,11 @@ class BoundedReader(asyncio.StreamReader):
 
 
 def get_tls_context(check: HealthCheck) -> ssl.SSLContext:
-    """Return the TLS client context for a check. Raises OSError if its CA file is unusable."""
-    return load_tls_context(check.ca, check.cert)
+    """Return the TLS client context for a check. Raises `CheckNotRunError` if its files are unusable."""
+    try:
+        return load_tls_context(check.ca, check.cert)
+    except OSError as error:  # that says nothing about the server
+        raise CheckNotRunError(f"{error.filename or check.cert or check.ca}: {error.strerror}") from None
 
 
 def load_tls_context(ca: str, cert: str) -> ssl.SSLContext:

@@ -71,6 +71,8 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
     findings = ProblemReport(name)
     group_ips = {address.ip for address in group.addresses}
     for virtual in director.services:
+        if virtual.verifycert and (reason := _find_ca_error(virtual.verifycert)):
+            findings.error(virtual.line, "lvs-ca-unusable", path=virtual.verifycert, reason=reason)
         if (
             group_ips
             and virtual.endpoint
@@ -88,6 +90,16 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
     if nat_servers and read_text(PROC_IP_FORWARD).strip() == "0":
         findings.warning(nat_servers[0].line, "lvs-no-forwarding")
     yield from findings.finish()
+
+
+def _find_ca_error(ca: str) -> str:
+    from hbcore.checks.stream import load_tls_context  # most configurations need no TLS
+
+    try:
+        load_tls_context(ca, "")
+    except OSError as error:
+        return str(error.strerror)
+    return ""
 
 
 def is_ip_address(host: str) -> bool:

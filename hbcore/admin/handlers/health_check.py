@@ -61,7 +61,7 @@ def try_check(request: TryCheck, context: AdminContext) -> TrialResult:
     # These are slow to load.
     from hbcore.checker.protocol import CheckerSetup
     from hbcore.checker.service import run_once
-    from hbcore.checks.runner import CheckNotRunError
+    from hbcore.checks.base import CheckNotRunError
     from hbcore.daemon.monitors.checks import PID_DIR_NAME, describe_result
     from hbcore.daemon.monitors.secrets import learn_secrets
 

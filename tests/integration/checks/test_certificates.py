@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check import lvs
+from hbcore.checks.base import CheckNotRunError
+from tests.support.config.profiles import parse_valid
 from tests.support.lvs.checks import make_check, run_check
 from tests.support.lvs.servers import listening, write_certificate
 
@@ -60,3 +63,22 @@ async def test_postgresql_server_cannot_avoid_verification_by_declining_tls() ->
 
     async with listening(decline) as port:
         assert (await run_check(make_check(f"service=pgsql\n {LOGIN}\n verifycert=yes", port))).code == "server-no-tls"
+
+
+async def test_missing_authority_is_no_failure_of_the_server() -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.0 200 OK\r\n\r\n")
+
+    options = "request=x\n verifycert=/missing/ca.pem"
+    async with listening(serve) as port:
+        assert (await run_check(make_check(f"service=http\n {options}", port))).ok
+        with pytest.raises(CheckNotRunError, match=r"/missing/ca\.pem"):
+            await run_check(make_check(f"service=https\n {options}", port))
+
+
+def test_configuration_check_loads_the_authority(pem: Path, tmp_path: Path) -> None:
+    config = parse_valid("", "", "node1 10.0.0.100/24 ldirectord::web.cf\n")
+    for path, is_refused in ((pem, False), (tmp_path / "missing", True), (tmp_path / "web.cf", True)):
+        (tmp_path / "web.cf").write_text(f"verifycert={path}\nvirtual=10.0.0.100:443\n  real=10.0.0.1:443 gate\n")
+        assert ("lvs-ca-unusable" in [problem.code for problem in lvs.find_problems(config, tmp_path)]) is is_refused
