@@ -112,12 +112,16 @@ def _define_postgresql(
     )
 
 
+# Only MariaDB's tool has --mysqld, which includes option groups such as [mariadb-10.11]. Its unit may be named mysql.
+_PRINT_MYSQL_OPTIONS = "sh -c 'my_print_defaults --mysqld || my_print_defaults mysqld server'"
+
+
 def _define_mysql(unit: str, admin_program: str) -> ServiceProfile:
     return ServiceProfile(
         "database",
         unit,
         data_dir="/var/lib/mysql",
-        data_query=DataQuery("my_print_defaults mysqld server mariadb mariadbd", "^--datadir=(/.*)$", "/var/lib/mysql"),
+        data_query=DataQuery(_PRINT_MYSQL_OPTIONS, "^--datadir=(/.*)$", "/var/lib/mysql"),
         check={"run": f"{admin_program} ping", **_PATIENT},  # it also succeeds if the login is refused
         kill_after_s=60,  # MariaDB's unit waits for 15 minutes, and then leaves the server running
         log_files=("/var/log/mysql/error.log", "/var/log/mariadb/mariadb.log", "/var/log/mysql/mysqld.log"),
@@ -237,6 +241,9 @@ LISTENING_UNITS = (
 )
 CLIENT_PORTS = {"dig": 53, "kdig": 53, "drill": 53, "nslookup": 53, "pg_isready": 5432, "redis-cli": 6379}
 
+# The OCF agents of known databases, with the parameter that names the data directory, and its default.
+DATA_PARAMETERS = {"pgsql": ("pgdata", "/var/lib/pgsql/data"), "mysql": ("datadir", "/var/lib/mysql")}
+
 # An OCF agent, its parameter, the values that name a package's own data, and that package's units.
 # A pattern that also matches an unset parameter is the agent's default.
 _PACKAGE_DATA = (
@@ -287,7 +294,7 @@ def list_package_units(agent: str, parameters: Mapping[str, str]) -> set[str]:
 
 def is_database_agent(agent: str) -> bool:
     """True for the OCF agent of a known database, such as "pgsql"."""
-    return any(row_agent == agent for row_agent, *_ in _PACKAGE_DATA)
+    return agent in DATA_PARAMETERS
 
 
 def has_role(name: str, role: str) -> bool:

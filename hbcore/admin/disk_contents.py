@@ -62,6 +62,13 @@ def list_unmounted(resource: Resource, drbd_resources: Iterable[str] = ()) -> se
     return None
 
 
+def is_same_file(first: str, second: str) -> bool:
+    """True if both paths are known to lead to one file or directory."""
+    with suppress(OSError, subprocess.SubprocessError):
+        return len(set(_run("stat", "--dereference", "--format=%d:%i", "--", first, second).split())) == 1
+    return False
+
+
 def is_copy(names: set[str], original: set[str]) -> bool:
     """True if `names` include most of the `original` ones.
 

@@ -6,8 +6,17 @@ See docs/design/resources.md#profiles.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from os.path import normpath
+from pathlib import PurePosixPath
 
-from hbcore.config.mounts import ZFS_AGENT, find_mount_point, is_writable_share, to_device_path
+from hbcore.config.mounts import (
+    MEMORY_FILE_SYSTEMS,
+    ZFS_AGENT,
+    find_mount_point,
+    is_bind_mount,
+    is_writable_share,
+    to_device_path,
+)
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource, StaleData
@@ -21,7 +30,7 @@ def check_data_locations(groups: Sequence[GroupDef], report: ProblemReport) -> N
     for group in groups:
         line = group.location.line
         resources = list_resources_with_primaries(groups, group)
-        if not any(find_mount_point(item) or item.base_kind == ZFS_AGENT for item in resources):
+        if not list_data_mounts(resources) and not any(item.base_kind == ZFS_AGENT for item in resources):
             for database in iter_moving_databases(group):
                 if database.may_be_script:  # it may mount a disk itself; commands make this an error
                     report.warning(line, "database-without-storage", resource=database.name)
@@ -41,6 +50,17 @@ def list_resources_with_primaries(groups: Sequence[GroupDef], group: GroupDef) -
     """Return the resources of the groups that start before `group` on the same node, and then its own."""
     _, *primaries = list_primary_chain({other.name: other for other in groups}, group.name)
     return [item for member in (*reversed(primaries), group) for item in (*member.resources, *member.disabled)]
+
+
+def list_data_mounts(resources: Sequence[Resource]) -> list[str]:
+    """Return the mount points whose files move with the group, unlike memory or a bind mount of a local directory."""
+    mounts: list[str] = []
+    for resource in filter(find_mount_point, resources):
+        source, _, fstype = resource.filesystem or ("", "", "")
+        is_local = is_bind_mount(resource) and not any(map(PurePosixPath(normpath(source)).is_relative_to, mounts))
+        if not is_local and fstype not in MEMORY_FILE_SYSTEMS:
+            mounts.append(find_mount_point(resource))
+    return mounts
 
 
 def iter_moving_databases(group: GroupDef) -> Iterator[Resource]:

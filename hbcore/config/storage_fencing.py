@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
 from hbcore.config.mounts import (
+    MEMORY_FILE_SYSTEMS,
     is_bind_mount,
     is_opaque_storage,
     is_read_only_mount,
@@ -24,7 +25,6 @@ from hbcore.model.config import FenceDevice, GroupDef, Resource
 
 # The mount options that name further disks of a file system: xfs(5), ext4(5), btrfs(5).
 _DISK_OPTIONS = ("logdev", "rtdev", "journal_path", "device")
-_MEMORY_FILE_SYSTEMS = ("tmpfs", "ramfs")
 
 
 def complete_devices(devices: Sequence[FenceDevice], groups: Sequence[GroupDef]) -> tuple[FenceDevice, ...]:
@@ -87,7 +87,7 @@ def holds_data(resource: Resource) -> bool:
     """True for storage that the node writes, and that the next owner of the group reads."""
     if resource.filesystem is None:
         return resource.is_storage
-    is_private = resource.policy.per_node or resource.filesystem[2] in _MEMORY_FILE_SYSTEMS
+    is_private = resource.policy.per_node or resource.filesystem[2] in MEMORY_FILE_SYSTEMS
     return not (is_private or is_bind_mount(resource) or is_read_only_mount(resource))
 
 

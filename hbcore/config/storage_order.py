@@ -64,6 +64,7 @@ def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None
     """Reject mount points that conflict, and refuse a mount that may start too late."""
     check_mount_points(groups, {}, report)
     for group in groups:
+        _check_relative_mount_points(group, report)
         _check_late_mounts(group, report)
         _check_late_providers(group, report)
         _check_stacked_disks(group, report)
@@ -108,6 +109,14 @@ def _check_recursive_binds(group: GroupDef, mount_points: Collection[PurePosixPa
         source = PurePosixPath(resource.filesystem[0])
         if any(source.is_relative_to(other) or other.is_relative_to(source) for other in mount_points):
             report.refuse(group.location.line, "mount-recursive-bind", source=source)
+
+
+def _check_relative_mount_points(group: GroupDef, report: ProblemReport) -> None:
+    """Refuse a mount point that every other check would miss, although the mount succeeds."""
+    for resource in (*group.resources, *group.disabled):
+        _, directory, _ = resource.filesystem or ("", "", "")
+        if directory and not directory.startswith("/"):
+            report.refuse(group.location.line, "mount-point-relative", directory=directory)
 
 
 def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:

@@ -113,6 +113,28 @@ def plan_adoption(
     return _AdoptionPlanner(inspection, copies, placement).build_plan()
 
 
+def check_disabled_mounts(old_groups: Sequence[GroupDef], groups: Sequence[GroupDef]) -> Iterator[ConfigFinding]:
+    """Refuse another source for a mount that is or becomes disabled. Nothing would ever compare it with the old one."""
+    old_mounts = {find_mount_point(item): (item, is_disabled) for _, item, is_disabled in _iter_mounts(old_groups)}
+    for group, mount, is_disabled in _iter_mounts(groups):
+        directory, device = find_mount_point(mount), _get_source(mount)
+        old, was_disabled = old_mounts.get(directory, (mount, False))
+        if (is_disabled or was_disabled) and _get_source(old) != device and not group.accepts_hidden_files:
+            yield ConfigFinding(
+                severity="error",
+                code="adopt-replaces-data",
+                text=coded("adopt-replaces-data", device=device, directory=directory),
+                location=f"haresources:{group.location.line}",
+            )
+
+
+def _iter_mounts(groups: Sequence[GroupDef]) -> Iterator[tuple[GroupDef, Resource, bool]]:
+    """Yield each mount with its group, and whether it is disabled."""
+    for group in groups:
+        for resource in filter(find_mount_point, (*group.resources, *group.disabled)):
+            yield group, resource, resource in group.disabled
+
+
 def describe_steps(request: AdoptServices) -> list[Message]:
     """Return the steps of a request, in the order of their execution."""
     return [

@@ -39,6 +39,8 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
     rollout = draft.rollout
     old_groups = _list_loaded_groups(draft)
     inspection = adoption.build_inspection(draft.after, old_groups)
+    if findings := list(adoption.check_disabled_mounts(old_groups, parse_draft(draft.after).groups)):
+        plan = plan.add_findings(findings)
     if plan.preview.has_errors or not inspection.resources:
         return plan
     if rollout is None:

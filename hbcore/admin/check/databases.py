@@ -9,11 +9,11 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from hbcore.config.data_location import iter_moving_databases, list_resources_with_primaries
-from hbcore.config.mounts import ZFS_AGENT, find_mount_point
+from hbcore.config.data_location import iter_moving_databases, list_data_mounts, list_resources_with_primaries
+from hbcore.config.mounts import ZFS_AGENT
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
-from hbcore.service_profiles import DataQuery
+from hbcore.service_profiles import DATA_PARAMETERS, DataQuery
 
 QUERY_TIMEOUT_S = 10.0
 
@@ -23,13 +23,11 @@ def find_problems(config: ClusterConfig, node: str, previous: ClusterConfig | No
     findings = ProblemReport("haresources")
     unchanged = {(item.identity, mounts) for _, item, mounts in _iter_databases(previous)} if previous else set()
     for group, database, mounts in _iter_databases(config):
-        query = database.profile.data_query if database.profile else None
-        if query is None or node not in group.prefer or (database.identity, mounts) in unchanged:
+        if node not in group.prefer or (database.identity, mounts) in unchanged:
             continue
-        directory = _ask_data_directory(query)
+        directory = _find_data_directory(database, mounts)
         if not directory:  # a refusal would exclude every build of the database that lacks the tool
-            program = shlex.split(query.command)[0]
-            findings.warning(group.location.line, "database-location-unknown", resource=database.name, program=program)
+            findings.warning(group.location.line, "database-location-unknown", resource=database.name)
         elif not any(_is_inside(directory, mount) for mount in mounts):
             findings.error(group.location.line, "database-outside-storage", resource=database.name, path=directory)
     return findings.finish()
@@ -40,9 +38,23 @@ def _iter_databases(config: ClusterConfig) -> Iterator[tuple[GroupDef, Resource,
     for group in config.groups:
         for database in iter_moving_databases(group):
             resources = list_resources_with_primaries(config.groups, group)
-            mounts = frozenset(filter(None, map(find_mount_point, resources)))
+            mounts = frozenset(list_data_mounts(resources))
             if mounts and not any(item.base_kind == ZFS_AGENT for item in resources):
                 yield group, database, mounts
+
+
+def _find_data_directory(database: Resource, mounts: frozenset[str]) -> str:
+    """Return where the database keeps its data, or "" if that is unknown."""
+    if database.agent == "ocf":
+        parameter, default = DATA_PARAMETERS[database.base_kind]
+        return database.parameters.get(parameter) or default
+    if (profile := database.profile) is None:
+        return ""
+    if profile.data_query is not None:
+        return _ask_data_directory(profile.data_query)
+    # This one cannot be asked, but a mount at the place of its package is evidently meant for it.
+    usual = Path(profile.data_dir)
+    return next((mount for mount in mounts if usual.is_relative_to(mount) or Path(mount).is_relative_to(usual)), "")
 
 
 def _ask_data_directory(query: DataQuery) -> str:

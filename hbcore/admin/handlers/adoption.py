@@ -27,9 +27,17 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import convert_mount_unit, find_mount_point, is_writable_local_mount, to_device_path
+from hbcore.config.mounts import (
+    MEMORY_FILE_SYSTEMS,
+    convert_mount_unit,
+    find_mount_point,
+    is_bind_mount,
+    is_writable_local_mount,
+    mounts_block_device,
+    to_device_path,
+)
 from hbcore.drbd import tools as drbd_tools
-from hbcore.host.procfs import list_mounts
+from hbcore.host.procfs import list_mounts, read_text
 from hbcore.host.services import SystemdUnit, has_systemd, preserve_unit_links, query_units, read_unit_files
 from hbcore.host.storage.block_devices import find_block_device, find_mount_directory, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
@@ -67,9 +75,9 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
                 return copy
             equivalent = convert_mount_unit(resource, read_unit_files(resource.kind))
             return _compare_disk(replace(copy, disk_contents="unread"), equivalent, group)
-        device, directory, _ = resource.filesystem
+        device, _, _ = resource.filesystem
         if copy.state == "running":
-            copy = replace(copy, other_device=_find_other_device(device, directory))
+            copy = replace(copy, other_device=_find_other_device(resource))
         elif is_writable_local_mount(resource) and (disk := find_block_device(to_device_path(device))):
             copy = replace(copy, other_directory=find_mount_directory(disk, "self"))
         agent = find_agent(resource, paths)
@@ -220,11 +228,12 @@ def _run_script(
         return asyncio.run(run.execute(timeout_ns))
 
 
-def _find_other_device(device: str, directory: str) -> str:
-    """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
+def _find_other_device(resource: Resource) -> str:
+    """Return what is mounted on a Filesystem resource's directory if that is not its source; otherwise "".
 
     A probe reports any mount on the directory as running.
     """
+    device, directory, fstype = resource.filesystem or ("", "", "")
     directory = os.path.normpath(directory)
     if not is_network_share(device):  # resolving the mount point of a share may hang
         directory = os.path.realpath(directory)
@@ -235,7 +244,15 @@ def _find_other_device(device: str, directory: str) -> str:
     path = Path(to_device_path(device))
     if is_network_share(device):
         return "" if is_network_share(source) or mounted.fstype == "autofs" else source
-    disk = find_block_device(str(path))
-    if disk is None:
-        return source if path.is_relative_to("/dev") and not path.exists() else ""
-    return "" if is_mount_of(mounted, disk) else source
+    if is_bind_mount(resource):
+        return "" if disk_contents.is_same_file(device, directory) else f"{source}[{mounted.root}]"  # as in findmnt(8)
+    if fstype in MEMORY_FILE_SYSTEMS:
+        return "" if mounted.fstype == fstype else source
+    if disk := find_block_device(str(path)):
+        return "" if is_mount_of(mounted, disk) else source
+    if path.is_relative_to("/dev"):
+        return "" if path.exists() else source
+    if path.is_absolute() and mounts_block_device(resource):
+        image = read_text(Path(f"/sys/dev/block/{mounted.device_number}/loop/backing_file")).removesuffix("\n")
+        return "" if disk_contents.is_same_file(device, image) else image or source
+    return ""

@@ -683,6 +683,7 @@ HOST_CHECKS = {
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
+    "mount-point-relative": "the mount point {directory} is not an absolute path: begin it with /",
     "mount-recursive-bind": "`rbind` of {source} would keep a group's disk in use after its stop: use a `bind` mount "
     "for each file system",
     "mount-point-link": "another user can replace a symbolic link in {directory}, so nothing is mounted through it: "
@@ -702,7 +703,7 @@ HOST_CHECKS = {
     "after a failover: mount it with `ro`, or set `exclusive: true`. If that does no harm, set `exclusive: false`",
     "database-outside-storage": "{resource} keeps its data in {path}, which would stay behind at a move: mount the "
     "group's disk there. If that is intended, set `local_data: accept` (`--local-data accept`)",
-    "database-location-unknown": "{program} did not say where {resource} keeps its data: make sure that this is on the "
+    "database-location-unknown": "it is not known where {resource} keeps its data: make sure that this is on the "
     "group's disk, or it would stay behind at a move",
     "disk-volume-unmanaged": "no resource activates the logical volume {device}, so a standby would use its old layout "
     "after lvextend or pvmove: put ocf:heartbeat:LVM-activate before it, or set `disk_claim: off` if each node has its "
@@ -806,6 +807,7 @@ LDIRECTORD = {
     "smaller repetitions",
     "lvs-pattern": "{value} is not a valid regular expression: {reason}",
     "lvs-needs-login": "the {service} check requires credentials: add `login=NAME` and `passwd=PASSWORD`",
+    "lvs-ca-unusable": "cannot load the certificates in {path}: {reason}",
     "lvs-needs-verifycert": "this {service} check would send its password to any server: set verifycert=yes or "
     "verifycert=/PATH/TO/CA.pem, or accept that with verifycert=no",
     "lvs-needs-request": 'the {service} check requires a request: add `request="{example}"`',

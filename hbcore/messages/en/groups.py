@@ -112,7 +112,7 @@ MESSAGES: dict[str, str] = {
     "disable-address": "{resource} is a virtual IP, which cannot be disabled: stop its group, or remove the address.",
     "help-resource-full-name": "the resource's full name, as in `hbctl resource list`",
     "help-resource-of-group": "the resource's group; required only if several groups have a resource of this name",
-    "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and NAME=- prompts for a "
+    "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and password=- prompts for a "
     "password",
     "help-resource-after": "start it directly after this resource",
     "help-resource-monitor-interval": "time between monitor operations, or never (default: 10s)",

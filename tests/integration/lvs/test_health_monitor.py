@@ -19,9 +19,9 @@ import pytest
 import regex
 from msgspec.structs import replace
 
-from hbcore.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
+from hbcore.checks.base import CheckFailedError, CheckNotRunError, HealthCheck, evaluate_body, make_result
 from hbcore.checks.health_monitor import TIMEOUT_SLACK_S, HealthMonitor, ServerHealth
-from hbcore.checks.runner import CheckNotRunError, CheckRunner
+from hbcore.checks.runner import CheckRunner
 from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsServiceOptions
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.director import LoadBalancer

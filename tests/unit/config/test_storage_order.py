@@ -51,6 +51,7 @@ ORDERED = "runs_with: 10.0.0.1, starts_after: 10.0.0.1"
         (f"{OUTER} Filesystem::/srv/data/mail::/export::none::rbind", "", "", ["mount-recursive-bind"]),
         (f"{OUTER} Filesystem::/srv::/export::none::rbind", "", "", ["mount-recursive-bind"]),
         (f"{OUTER} Filesystem::/opt::/export::none::rbind", "", "", []),
+        ("Filesystem::/dev/b::srv/mail::ext4", "", "", ["mount-point-relative"]),
     ],
 )
 def test_mounts_in_an_unsafe_order_are_reported(first: str, second: str, options: str, codes: list[str]) -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import shlex
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -124,11 +126,30 @@ def test_heartbeats_files_with_a_writable_share_keep_their_meaning_and_get_a_war
 def test_database_is_asked_where_its_data_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mount_point: str, is_refused: bool
 ) -> None:
-    (tmp_path / ".my.cnf").write_text("[mysqld]\ndatadir = /srv/mysql\n")
+    version = re.findall(r"Distrib (\d+\.\d+)", subprocess.check_output(["mariadb-admin", "--version"], text=True))[0]
+    (tmp_path / ".my.cnf").write_text(f"[mariadb-{version}]\ndatadir = /srv/mysql\n")
     monkeypatch.setenv("HOME", str(tmp_path))
     config = parse_valid("", "", f"node1 {IP} Filesystem::/dev/sdq1::{mount_point}::ext4 systemd:mariadb\n")
     assert bool(databases.find_problems(config, "node1", None)) is is_refused
     assert not databases.find_problems(config, "node1", config), "it must not block an unrelated change"
+
+
+@pytest.mark.parametrize(
+    ("resources", "codes"),
+    [
+        ("ocf:heartbeat:pgsql::pgdata=/srv/db/15", []),
+        ("ocf:heartbeat:pgsql::pgdata=/var/lib/postgresql/15/main", ["database-outside-storage"]),
+        ("ocf:heartbeat:mysql", ["database-outside-storage"]),
+        ("Filesystem::/srv/db/my::/var/lib/mysql::none::bind ocf:heartbeat:mysql", []),
+        ("Filesystem::/home/my::/var/lib/mysql::none::bind ocf:heartbeat:mysql", ["database-outside-storage"]),
+        ("Filesystem::none::/var/lib/mysql::tmpfs ocf:heartbeat:mysql", ["database-outside-storage"]),
+        ("systemd:redis-server", ["database-location-unknown"]),
+        ("Filesystem::/srv/db/redis::/var/lib/redis::none::bind systemd:redis-server", []),
+    ],
+)
+def test_only_storage_that_moves_counts_for_a_database(resources: str, codes: list[str]) -> None:
+    config = parse_valid("", "", f"node1 {IP} Filesystem::/dev/sdq1::/srv/db::ext4 {resources}\n")
+    assert [problem.code for problem in databases.find_problems(config, "node1", None)] == codes
 
 
 def test_database_that_cannot_be_asked_is_shown_as_unverified() -> None:
@@ -137,7 +158,7 @@ def test_database_that_cannot_be_asked_is_shown_as_unverified() -> None:
 
 
 def test_drbd_device_that_a_script_promotes_is_refused_unless_stale_data_is_allowed(place: Path) -> None:
-    command = f"group add {IP} promote Filesystem::/dev/drbd0::/srv/data::ext4"
+    command = f"group add {IP} promote Filesystem::/dev/drbd0::/srv/data::ext4 --late-mount accept"
     hbctl(place, command, refusal="drbd-not-promoted")
     hbctl(place, f"{command} --stale-data allow")
 

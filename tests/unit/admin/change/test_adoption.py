@@ -7,9 +7,16 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement, build_inspection, plan_adoption
+from hbcore.admin.change.adoption import (
+    AdoptionPlan,
+    ClusterPlacement,
+    build_inspection,
+    check_disabled_mounts,
+    plan_adoption,
+)
 from hbcore.api.requests.adoption import ServiceCopy, ServiceState
 from hbcore.config.load import parse_draft
+from hbcore.model.config import GroupDef
 
 VIP = "10.0.0.9"
 DISK = "Filesystem::/dev/sdb::/srv::ext4"
@@ -100,6 +107,18 @@ def test_joining_node_is_not_advised_to_copy_its_files_to_the_disk() -> None:
     copies = {"b": [ServiceCopy(resource=ref, state="stopped", hides_data=True) for ref in inspection.resources]}
     assert plan_adoption(inspection, copies, ClusterPlacement(owners={VIP: "a"})).findings["b"]
     assert not plan_adoption(inspection, copies, ClusterPlacement(owners={VIP: "a"}, is_joining=True)).findings["b"]
+
+
+@pytest.mark.parametrize(("before", "after"), [(True, True), (True, False), (False, True)])
+def test_disabled_mount_keeps_its_disk(before: bool, after: bool) -> None:
+    def parse(device: str, is_disabled: bool, hidden_files: str = "refuse") -> tuple[GroupDef, ...]:
+        entry = f"{{hidden_files: {hidden_files}, resources: {{Filesystem: {{disabled: {str(is_disabled).lower()}}}}}}}"
+        files = build_files(f"a {VIP} Filesystem::{device}::/srv/new::ext4\n")
+        return parse_draft({**files, "hbcore.yaml": f"schema: 1\ngroups: {{{VIP}: {entry}}}\n".encode()}).groups
+
+    old = parse("/dev/old", before)
+    drafts = (parse("/dev/new", after), parse("/dev/old", after), parse("/dev/new", after, "accept"))
+    assert [len(list(check_disabled_mounts(old, groups))) for groups in drafts] == [1, 0, 0]
 
 
 HIDING = {"hides_data": True}
