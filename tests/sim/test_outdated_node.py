@@ -68,6 +68,15 @@ def test_outdated_node_does_not_take_over_even_an_unchanged_group(topology: int)
     assert cluster.run(25) == (["node3"] if topology == THREE else [])  # node3 needs the outdated node's vote
 
 
+def test_new_group_starts_although_each_version_prefers_its_own_node() -> None:
+    cluster = boot_cluster(PAIR)
+    for node, prefer, number in ((cluster.owner, ("node1", "node2"), 9), (cluster.standby, ("node2", "node1"), 5)):
+        group = build_group(prefer, ADDRESSES[1], SERVICES["web"][0])
+        files = SimFiles(replace(cluster.config, groups=(*cluster.config.groups, group)), frozenset({number}))
+        node.commit(node.derive_edit(files, number))
+    assert cluster.run(10, "web") == ["node1"]
+
+
 def test_node_stays_outdated_after_a_boot_until_it_continues_without_the_version() -> None:
     cluster = boot_cluster(PAIR)
     standby = cluster.standby

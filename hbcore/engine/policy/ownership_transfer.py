@@ -11,6 +11,7 @@ from hbcore.engine.groups.address_probe import ROUND_NS, VETO_INTERVAL_NS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.groups.ownership import INHERITED
+from hbcore.engine.membership.reports import definition_differs
 from hbcore.engine.policy import exclusion, two_node_inputs
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
 from hbcore.engine.state import STOPPED_STATES, EngineState
@@ -88,7 +89,10 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
         _confirm_ownership(state, group, report)
         if group.is_owner and group.phase is GroupPhase.CLAIMING:  # the claim is no longer needed
             lifecycle.return_to_idle_or_found(now_ns)
-    if _is_unowned(state, group, inputs) and state.failback_node(group) != state.node_name:
+    if _is_unowned(state, group, inputs) and (
+        state.failback_node(group) != state.node_name
+        or (state.is_outdated and definition_differs(state.peer, group))  # each version may prefer its own node
+    ):
         release_ownership(state, group, now_ns)
     if group.is_owner and ownership.contested and inputs.peer is PeerState.TWO_WAY and not inputs.peer_holds:
         ownership.set_contested(False)
