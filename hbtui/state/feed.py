@@ -272,7 +272,7 @@ class StatusFeed:
             list_routes,
             tool=TOOL_NAME,
             role=entry.role,
-            get_cluster=lambda: status.cluster if (status := self._model.selected_source.status) else "",
+            get_cluster=lambda: self._model.selected_source.status,
             host_key_prompt=partial(self._check_host_key, node) if self._prompt_host_key is not None else None,
             is_witness=self._nodes[node].witness,
         )

@@ -104,6 +104,12 @@ def _is_address(text: str) -> bool:
     return True
 
 
+async def require_member(client: ApiClient, route: ConnectionTarget, status: ClusterStatus) -> None:
+    """Raise ControlError if an SSH route has led to a node of the same name outside the cluster of `status`."""
+    if not route.is_local and not status.is_pacemaker and status.is_namesake(other := await client.get_status()):
+        raise ControlError("nodes-wrong-host", host=route, node=other.node, cluster=status.display_name)
+
+
 class PeerSession(ClientSession):
     """A session that tries several routes to a node, and verifies that it has reached that node.
 
@@ -120,7 +126,7 @@ class PeerSession(ClientSession):
         *,
         tool: str,
         role: Role | None,
-        get_cluster: Callable[[], str] = lambda: "",
+        get_cluster: Callable[[], ClusterStatus | None] = lambda: None,
         host_key_prompt: HostKeyPrompt | None = None,
         is_witness: bool = False,
     ) -> None:
@@ -131,7 +137,7 @@ class PeerSession(ClientSession):
             list_routes: Returns at least one target to try, in order. It is called for each attempt.
             tool: As in `connect`.
             role: As in `connect`.
-            get_cluster: Returns the name of the cluster to which the node must belong; "" accepts any.
+            get_cluster: Returns a status of the cluster to which the node must belong; None accepts any.
             host_key_prompt: As in `connect`.
             is_witness: Refuse configuration methods, whose requests may contain secrets. The tunnel does so by itself.
         """
@@ -175,7 +181,7 @@ class PeerSession(ClientSession):
                             may_log_in=self._may_log_in,
                         )
                     )
-                    self._verify(client, route)
+                    await self._verify(client, route)
                 except ControlError as error:
                     errors.append(self._explain_error(error, route))
                     if error.code in MANUAL_RETRY_CODES:
@@ -199,12 +205,16 @@ class PeerSession(ClientSession):
             return ControlError("tunnel-no-socket", node=self._node, path=route)
         return error
 
-    def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
+    async def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
         hello = client.hello
         if self._node not in ("", hello.node):
             raise ControlError("tui-another-node", target=route, node=hello.node)
-        if self._get_cluster() not in ("", hello.cluster):
+        if (status := self._get_cluster()) is None:
+            return
+        if status.cluster not in ("", hello.cluster):
             raise ControlError("tui-another-node", target=route, node=f"{hello.node}, {hello.cluster}")
+        if route != self._last_route:
+            await require_member(client, route, status)
 
     def _select_error(self, errors: Sequence[ControlError], routes: Sequence[ConnectionTarget]) -> ControlError:
         """Return the most informative error of an attempt. It also determines whether there is another attempt."""
@@ -307,7 +317,7 @@ async def _add_split_brain_alarms(
     async def follow(node: str) -> None:
         with contextlib.suppress(ControlError):
             route = resolve_node_target(node, target)
-            session = PeerSession(node, lambda: [route], tool=tool, role="viewer")
+            session = PeerSession(node, lambda: [route], tool=tool, role="viewer", get_cluster=lambda: status)
             async with contextlib.aclosing(session.stream_updates()) as updates:
                 async for update in updates:
                     if isinstance(update, StatusUpdate):

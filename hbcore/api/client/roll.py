@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.roll_progress import RollProgress, describe_turn, describe_work, summarize_roll
 from hbcore.api.client.changes import apply_and_follow, build_apply_params, generate_job_id
 from hbcore.api.client.connection import ApiClient, connect
-from hbcore.api.client.peer_sessions import list_ssh_routes, resolve_node_target
+from hbcore.api.client.peer_sessions import list_ssh_routes, require_member, resolve_node_target
 from hbcore.api.client.session import MANUAL_RETRY_CODES
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
@@ -78,6 +78,7 @@ class _NodeLink:
         open_route: Callable[..., contextlib.AbstractAsyncContextManager[ApiClient]],
         may_log_in: bool,
         is_witness: bool,
+        status: ClusterStatus,
     ) -> None:
         self.is_witness = is_witness
         self.report: RollReport | None = None
@@ -86,6 +87,7 @@ class _NodeLink:
         self.poll: asyncio.Task[None] | None = None
         self.log_position = DescribeRoll(offset=0)
         self._routes = list(routes)
+        self._unverified_for: ClusterStatus | None = status  # later, the reboots have changed every incarnation
         self._open_route = open_route
         self._may_log_in = may_log_in
         self._stack = contextlib.AsyncExitStack()
@@ -104,13 +106,16 @@ class _NodeLink:
                     self._client = await self._stack.enter_async_context(
                         self._open_route(route, may_log_in=self._may_log_in)
                     )
+                    if self._unverified_for is not None:
+                        await require_member(self._client, route, self._unverified_for)
                 except ControlError as error:
+                    await self.close()
                     if error.code.startswith("host-key-"):
                         raise
                     errors.append(error)
                 else:
                     self._client.allow_witness = self.is_witness
-                    self._routes = [route]
+                    self._routes, self._unverified_for = [route], None
                     self._may_log_in = False  # a prompt after a reboot would hold up the display
                     return self._client
             raise errors[0] if errors else ControlError("bad-target", target="")
@@ -163,7 +168,7 @@ class RollSession:
         }
         open_route = partial(connect, tool=tool, role=role, host_key_prompt=host_key_prompt, direct=True)
         self._links = {
-            node.name: _NodeLink(list_routes(status, entries, node.name), open_route, may_log_in, node.witness)
+            node.name: _NodeLink(list_routes(status, entries, node.name), open_route, may_log_in, node.witness, status)
             for node in status.nodes
         }
 

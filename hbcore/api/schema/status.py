@@ -788,6 +788,16 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         """The name by which people know the cluster."""
         return self.label or self.cluster
 
+    def is_namesake(self, other: ClusterStatus) -> bool:
+        """True if `other` comes from another cluster, whose node has the name of one that this node hears.
+
+        A node's name may resolve to another site, where even the cluster's name is the same. The daemons there have
+        other incarnations. One in common suffices, because a node may have restarted between the two statuses.
+        """
+        runs = {(node.name, node.incarnation) for node in self.nodes if node.incarnation}
+        is_heard = any(node.name == other.node and node.contact == "two-way" for node in self.nodes)
+        return is_heard and bool(runs) and runs.isdisjoint((node.name, node.incarnation) for node in other.nodes)
+
     @property
     def display_names(self) -> dict[str, str]:
         """The display name of each group, by ID."""
