@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack, nullcontext
 from pathlib import Path
+from typing import Any, cast
 
 import pytest
 from msgspec.structs import replace
@@ -42,7 +43,7 @@ def test_removed_node_gets_no_channel_to_its_former_cluster(tmp_path: Path, monk
 def test_node_of_the_same_name_at_another_site_gets_no_channel(
     contact: str, incarnations: tuple[int, int], is_accepted: bool
 ) -> None:
-    def describe(node: str) -> NodeDescription:
+    def describe(node: Any) -> NodeDescription:
         numbers = (1, 2) if node == "node1" else incarnations
         nodes = [
             NodeStatus(name=name, state="online", contact="self" if name == node else contact, incarnation=number)
@@ -54,4 +55,6 @@ def test_node_of_the_same_name_at_another_site_gets_no_channel(
         )
 
     with ExitStack() as stack:
-        assert ("node2" in open_nodes(stack, "node1", nullcontext, describe=describe).channels) is is_accepted
+        assert (
+            "node2" in open_nodes(stack, cast(Any, "node1"), cast(Any, nullcontext), describe=describe).channels
+        ) is is_accepted
