@@ -78,8 +78,9 @@ def open_nodes(
         description = describe(channel)
         if description.nodes and own.node not in description.nodes:  # a removed node keeps the old list
             raise ControlError("nodes-not-listed", peer=description.node, node=own.node)
-        is_namesake = own.status and description.status and own.status.is_namesake(description.status)
-        if description.node not in expected or description.cluster != own.cluster or is_namesake:
+        if own.status and description.status and own.status.is_namesake(description.status):
+            raise ControlError("nodes-namesake", host=host, node=description.node)
+        if description.node not in expected or description.cluster != own.cluster:
             raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
         if description.node not in channels:
             channels[description.node] = channel

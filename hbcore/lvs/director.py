@@ -41,7 +41,7 @@ class LoadBalancer:
     Attributes:
         watcher: The source of the configuration.
         ipvs: Reads and writes the kernel's IPVS table.
-        monitor: The health of the real servers. It is created by `run`.
+        monitor: The health of the real servers.
         virtuals: The virtual services whose address is known, with host names resolved.
         maintenance: The real servers that are listed in the maintenance directory.
         serving: This node is balancing, so the services belong in the kernel's table.
@@ -65,6 +65,8 @@ class LoadBalancer:
         """
         self.watcher = watcher
         self.ipvs = IpvsSynchronizer(sync)
+        self._runner = CheckRunner()
+        self.monitor = HealthMonitor(self._runner, self._on_health_changed)
         self.virtuals: list[VirtualServiceConfig] = []
         self.maintenance: frozenset[LvsEndpoint] = frozenset()
         self.serving = False
@@ -86,12 +88,17 @@ class LoadBalancer:
 
     @property
     def errors(self) -> list[Message]:
-        """The current errors in the configuration, name resolution and IPVS."""
+        """The current errors in the configuration, name resolution, IPVS, and the checks that cannot run."""
         unresolved = [
             Message(code="lvs-unresolved", text=coded("lvs-unresolved", name=name))
             for name in self._resolver.unresolved
         ]
-        return [*self.watcher.errors, *unresolved, *self.ipvs.setup_errors, *self.ipvs.errors]
+        results = (health.last_result for health in self.monitor.health.values() if not health.ran)
+        unchecked = [
+            Message(code=result.code, text=coded(result.code, **dict(result.args)))
+            for result in dict.fromkeys(filter(None, results))
+        ]
+        return [*self.watcher.errors, *unresolved, *self.ipvs.setup_errors, *self.ipvs.errors, *unchecked]
 
     def is_current(self) -> bool:
         """True if the file's current content is loaded and, if this node is balancing, applied to the kernel."""
@@ -110,8 +117,7 @@ class LoadBalancer:
         self.watcher.poll(force=True)
         await self._refresh_table()
         self._initial_table = self.ipvs.table
-        async with CheckRunner() as runner:
-            self.monitor = HealthMonitor(runner, self._on_health_changed)
+        async with self._runner:
             self._resolve_virtuals()
             # If the previous process was balancing, continue, so that a restart removes no service.
             self.serving = standalone or not self._managed.services.isdisjoint(self.ipvs.table)

@@ -897,7 +897,7 @@ class ClusterConfig(Struct, frozen=True):
     trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
     # Committed with the version (docs/design/configuration.md#ids); not part of any digest.
     overrides: tuple[Override, ...] = ()
-    is_never_paused: bool = False  # `vm_pauses: never`, which lets the watchdog of a virtual machine be proof
+    is_never_paused: bool = False  # `vm_pauses: never`: a virtual machine's watchdog is proof, and `on` boots it
     pair_watchdog: str = ""  # path of a watchdog device that only a fenced pair uses; see `hbcore.model.watchdog`
     label: str = ""  # `name` in hbcore.yaml. Unlike `cluster`, it is only displayed, and so may change at any time
 

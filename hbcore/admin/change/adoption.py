@@ -116,14 +116,15 @@ def plan_adoption(
 def check_disabled_mounts(old_groups: Sequence[GroupDef], groups: Sequence[GroupDef]) -> Iterator[ConfigFinding]:
     """Refuse another source for a mount that is or becomes disabled. Nothing would ever compare it with the old one."""
     old_mounts = {find_mount_point(item): (item, is_disabled) for _, item, is_disabled in _iter_mounts(old_groups)}
+    accepting = {group.name for group in (*old_groups, *groups) if group.accepts_hidden_files}  # as before a rollback
     for group, mount, is_disabled in _iter_mounts(groups):
         directory, device = find_mount_point(mount), _get_source(mount)
         old, was_disabled = old_mounts.get(directory, (mount, False))
-        if (is_disabled or was_disabled) and _get_source(old) != device and not group.accepts_hidden_files:
+        if (is_disabled or was_disabled) and _get_source(old) != device and group.name not in accepting:
             yield ConfigFinding(
                 severity="error",
-                code="adopt-replaces-data",
-                text=coded("adopt-replaces-data", device=device, directory=directory),
+                code="adopt-replaces-disabled",
+                text=coded("adopt-replaces-disabled", device=device, directory=directory),
                 location=f"haresources:{group.location.line}",
             )
 

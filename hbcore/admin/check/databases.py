@@ -52,7 +52,7 @@ def _find_data_directory(database: Resource, mounts: frozenset[str]) -> str:
         return ""
     if profile.data_query is not None:
         return _ask_data_directory(profile.data_query)
-    # This one cannot be asked, but a mount at the place of its package is evidently meant for it.
+    # This database has no tool to ask, so assume that a mount at its package's data directory holds its data.
     usual = Path(profile.data_dir)
     return next((mount for mount in mounts if usual.is_relative_to(mount) or Path(mount).is_relative_to(usual)), "")
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
 from hbcore.config.lvs import load
+from hbcore.config.lvs.ldirectord import TLS_SERVICES
 from hbcore.config.lvs.model import ForwardingMethod
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.daemon.drivers.lvs import PROC_IP_VS
@@ -70,9 +71,11 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
     yield from problems
     findings = ProblemReport(name)
     group_ips = {address.ip for address in group.addresses}
+    negotiated = (virtual for virtual in reversed(director.services) if virtual.checktype not in ("connect", "ping"))
+    for ca, line in {one.verifycert: one.line for one in negotiated if one.service in TLS_SERVICES}.items():
+        if ca and (reason := _find_ca_error(ca)):
+            findings.error(line, "lvs-ca-unusable", path=ca, reason=reason)
     for virtual in director.services:
-        if virtual.verifycert and (reason := _find_ca_error(virtual.verifycert)):
-            findings.error(virtual.line, "lvs-ca-unusable", path=virtual.verifycert, reason=reason)
         if (
             group_ips
             and virtual.endpoint

@@ -253,6 +253,6 @@ def _find_other_device(resource: Resource) -> str:
     if path.is_relative_to("/dev"):
         return "" if path.exists() else source
     if path.is_absolute() and mounts_block_device(resource):
-        image = read_text(Path(f"/sys/dev/block/{mounted.device_number}/loop/backing_file")).removesuffix("\n")
+        image = read_text(Path("/sys/block", Path(source).name, "loop/backing_file")).removesuffix("\n")
         return "" if disk_contents.is_same_file(device, image) else image or source
     return ""

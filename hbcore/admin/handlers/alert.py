@@ -175,7 +175,7 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
 
 
 def _parse_url(data: bytes) -> tuple[str, str]:
-    """Return a recipient's URL and its host. Raises ControlError, without repeating the URL, if it is invalid."""
+    """Return a recipient's URL and what may be shown of it. Raises ControlError, without the URL, if it is invalid."""
     url = decode_text(data).strip()
     if URL.fullmatch(url) is None:
         raise ControlError("alert-url-invalid")

@@ -131,6 +131,9 @@ def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
         is_protected = method in ("device", "watchdog")
         code = f"fence-method-{method}"
         yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])
+    overruled = zip(config.fencing, config.effective_fencing, strict=True)
+    if kept_off := dict.fromkeys(device.node for device, effective in overruled if device != effective):
+        yield make_finding("note", "fence-stays-off", nodes=", ".join(kept_off))
     registered = config.storage_fenced_nodes
     if registered and (locked_out := [node for node in config.nodes_to_fence if node not in registered]):
         yield make_finding("warning", "fence-storage-no-key", nodes=", ".join(locked_out))

@@ -107,7 +107,7 @@ def _is_address(text: str) -> bool:
 async def require_member(client: ApiClient, route: ConnectionTarget, status: ClusterStatus) -> None:
     """Raise ControlError if an SSH route has led to a node of the same name outside the cluster of `status`."""
     if not route.is_local and not status.is_pacemaker and status.is_namesake(other := await client.get_status()):
-        raise ControlError("nodes-wrong-host", host=route, node=other.node, cluster=status.display_name)
+        raise ControlError("nodes-namesake", host=route, node=other.node)
 
 
 class PeerSession(ClientSession):

@@ -59,7 +59,7 @@ AGENT_ENVIRONMENT = {
     # agent that does not know it could refuse it.
     "PCMK_service": "pacemaker-fenced",
 }
-# A power operation outlives a daemon that stops. The next one assumes that it has ended after the timeout.
+# A power operation outlives a daemon that stops. The next daemon assumes that it has ended by its timeout.
 TIME_LIMITER, TIME_LIMITER_MARGIN_S = ("/usr/bin/timeout", "--signal=KILL"), 0.2
 CANCELED = "cancelled"  # the error of an attempt that was called off
 
@@ -368,7 +368,7 @@ class Fencer:
                 return CANCELED
             began_ns = time.monotonic_ns()
             if device.agent == "fence_sbd":  # its `status` needs every disk, and its `reboot` only a majority
-                code, output = await run_fence_agent(device, "list", spent_ns=spent_ns[device])
+                code, output = (1, coded("fence-sbd-unreadable")) if await _read_msgwait(device) is None else (0, "")
             else:
                 code, output = await self._ask_status(device, spent_ns[device])
             spent_ns[device] += time.monotonic_ns() - began_ns
@@ -553,7 +553,7 @@ async def run_fence_agent(device: FenceDevice, action: str, *, spent_ns: int = 0
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
     params = [("action", action), ("nodename", device.node), *options, *secrets]
     timeout_s = (device.timeout_ns - spent_ns) / SECOND
-    is_query = action in ("status", "list")
+    is_query = action == "status"
     try:
         result = await run_process(
             [path] if is_query else [*TIME_LIMITER, f"{timeout_s + TIME_LIMITER_MARGIN_S:.3f}", path],

@@ -61,6 +61,8 @@ MESSAGES = {
     "has them. Make it available on this node, or set the group's `hidden_files: accept`",
     "adopt-replaces-data": "{device} is not known to have the files of the storage that it replaces on {directory}. "
     "Copy them to it and, if they cannot be compared, set the group's `hidden_files: accept`",
+    "adopt-replaces-disabled": "the mount on {directory} is disabled, so {device} cannot be compared with the storage "
+    "that it replaces. Enable it first, or set the group's `hidden_files: accept`",
     "adopt-other-device": "{other} is mounted on {directory}, and would be used instead of {device}. Stop its service, "
     "copy the data if {device} is new, unmount {directory}, and remove it from /etc/fstab",
     "adopt-mounted-on-excluded": "{device} is mounted on {other} on {node}, where the cluster would never unmount it. "

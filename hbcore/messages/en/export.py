@@ -55,8 +55,8 @@ REFUSALS = {
     "export-unfencing": "Pacemaker restarts a node's resources when it first unfences the node with {agent}: stop the "
     "cluster before you migrate it",
     "export-fence-levels": "{node} has too many fence devices: Pacemaker tries at most {limit} in turn",
-    "export-fence-batch-off": "Pacemaker would power {node} on again after these devices have fenced it: use the same "
-    "`action` for all fence devices of the cluster",
+    "export-fence-batch-off": "Pacemaker would power {node} on again after these devices have fenced it: set "
+    "`action: off` for all fence devices of the cluster",
 }
 
 DIFFERENCES = {

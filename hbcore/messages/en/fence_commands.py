@@ -47,6 +47,8 @@ MESSAGES: dict[str, str] = {
     "check-result-failed": "failed",
     # Protection
     "fence-method-device": "a fence device is configured for {nodes}",
+    "fence-stays-off": "fencing leaves {nodes} off, because a suspended virtual machine would resume with its disks "
+    "mounted. If no node is ever suspended, run `hbctl config set vm_pauses never`",
     "fence-method-watchdog": "protected only by the watchdog: {nodes}",
     "fence-method-timeout": "no fence device for {nodes}. After a node failure, groups with `unfenced_disk: accept` "
     "fail over without proof that they have stopped, which can corrupt data. Other exclusive groups stay down. Run "

@@ -94,7 +94,7 @@ MESSAGES: dict[str, str] = {
     "other resource at the end. Storage needs --after if it would follow a service. "
     "`hbctl agent list` shows the available agents.",
     "example-resource-add": "hbctl resource add web systemd:nginx\n"
-    "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --stop-timeout 5m",
+    "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/data/pg 'start_opt=-p 5433' --stop-timeout 5m",
     "help-resource-edit": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "
     "duration is in seconds or has a unit, as in 500ms or 2m. An empty value restores the default.",
     "example-resource-edit": "hbctl resource edit apache2 --monitor-interval 30s --stop-timeout 2m\n"

@@ -101,6 +101,7 @@ MESSAGES: dict[str, str] = {
     "service-via-socket": "The daemon behind {path} cannot be started or stopped through its own socket. Use --host.",
     "nodes-not-configured": "{node} is not a node of a cluster. Run the command on a node, or name one with --host.",
     "nodes-wrong-host": "{host} leads to the host {node}, which is not the expected node of the cluster {cluster}.",
+    "nodes-namesake": "{host} leads to a node named {node} in another cluster. Check how that name is resolved.",
     "nodes-not-listed": "{peer} does not list {node} as a node of its cluster. If {node} was removed, run the command "
     "on a remaining node.",
     "nodes-config-error": "{location}: {error}.",

@@ -141,7 +141,6 @@ def test_disk_that_is_still_mounted_where_it_was_prepared_is_refused(tmp_path: P
 
 
 @pytest.mark.slow
-@pytest.mark.slow
 def test_empty_source_replaces_neither_another_mount_nor_a_disabled_one(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, _):
         script = """cd /srv && mkdir full empty real && touch full/mail && truncate -s 8M image && mkfs.ext4 -q image
@@ -158,9 +157,10 @@ def test_empty_source_replaces_neither_another_mount_nor_a_disabled_one(tmp_path
             assert ("adopt-other-device" in result.out) is is_refused, result
         run_hbctl(c, "resource disable Filesystem")
         result = c.hbctl("node1", "resource", "edit", "Filesystem", "device=/srv/image", "--yes", "--json")
-        assert result.code == 1 and "adopt-replaces-data" in result.out, result
+        assert result.code == 1 and "adopt-replaces-disabled" in result.out, result
 
 
+@pytest.mark.slow
 def test_claim_ends_in_maintenance_and_with_hbcored_and_an_existing_mount_is_critical(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, disk):
         until(lambda: is_claimed(c, "node2"))

@@ -26,6 +26,7 @@ from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsServiceOptio
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.director import LoadBalancer
 from hbcore.lvs.ipvs_sync import ConnectionSyncConfig, IpvsSynchronizer, ManagedServices
+from tests.support.lvs.checks import make_check
 from tests.support.lvs.servers import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"
@@ -200,6 +201,17 @@ async def test_failed_sync_daemon_is_reported_and_retried_until_it_starts(kernel
         assert [error.code for error in balancer.errors] == expected
     assert kernel.start_sync_daemons.call_count == 3
     await balancer.ipvs.close()
+
+
+async def test_checks_that_cannot_run_are_one_error_of_the_load_balancer(kernel: Mock, tmp_path: Path) -> None:
+    balancer = LoadBalancer(LvsConfigWatcher(tmp_path / "ldirectord.cf"), None, Mock())
+    check = make_check("service=https\n request=x\n verifycert=/missing/ca.pem", 1)
+    async with balancer._runner:
+        balancer.monitor.set_checks([check, replace(check, port=2)], set())
+        await balancer.monitor.wait_until_checked()
+        (error,) = balancer.errors
+        await balancer.monitor.close()
+    assert "/missing/ca.pem" in error.coded
 
 
 async def test_refused_change_is_reported_once_even_if_the_table_is_unreadable(kernel: Mock) -> None:

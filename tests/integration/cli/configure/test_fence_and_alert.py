@@ -102,6 +102,13 @@ def test_any_change_that_removes_fencing_warns_of_it(place: Path) -> None:
     assert [finding.code for finding in findings].count("fence-protection-lost") == 1
 
 
+def test_user_is_told_that_a_virtual_machine_stays_off(place: Path) -> None:
+    (place.parent / "fence_wti").rename(place.parent / "fence_virsh")
+    assert "fence-stays-off" in change(place, "fence add node1 fence_virsh ip=a")
+    assert hbctl(place, "config set vm_pauses never")[0] == 0
+    assert "fence-stays-off" not in change(place, "fence add node2 fence_virsh ip=b")
+
+
 def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: Path) -> None:
     change(place, "fence add node1 fence_wti ip=a")
     assert "fence-no-exclusive-group" in change(place, "fence add node2 fence_wti ip=b")

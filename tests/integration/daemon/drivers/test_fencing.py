@@ -103,10 +103,12 @@ async def test_virtual_machine_that_may_be_suspended_is_not_resumed(
     assert read_actions(bin, "fence_virsh") == actions
 
 
-async def test_sbd_fences_although_a_missing_disk_fails_its_status(bin: Path) -> None:
+async def test_sbd_needs_a_disk_that_answers_but_not_all(bin: Path) -> None:
+    assert (await run_fence(make_sbd_device(bin, 1, sbd_path="/bin/false"))).error
+    device = make_sbd_device(bin, 1)
     write_agent(bin, "fence_sbd", status=1)
-    assert await run_fence(FenceDevice("node1", "fence_sbd")) == FenceFinished("node1", 7)
-    assert read_actions(bin, "fence_sbd") == "list reboot"
+    assert await run_fence(device) == FenceFinished("node1", 7)
+    assert read_actions(bin, "fence_sbd") == "reboot"
 
 
 def test_agent_ends_after_its_timeout_without_the_daemon(bin: Path) -> None:
@@ -340,7 +342,7 @@ async def test_sbd_that_stops_during_the_wait_for_a_turn_gets_no_message(bin: Pa
     await async_until(lambda: attempt.answers)
     attempt.fencer.permit(PermitFence("node1", lacks_sbd=True))
     assert (await attempt.finish()).error
-    assert read_actions(bin, "fence_sbd") == "list"
+    assert not (bin / "fence_sbd.log").exists()
 
 
 def make_sbd_device(folder: Path, msgwait_s: int, **options: str) -> FenceDevice:
