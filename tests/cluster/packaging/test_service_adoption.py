@@ -190,7 +190,8 @@ def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation
 
     # The init script hides the failure of the unit's stop command.
     run_hbctl(node1, f"group edit {NET}.100 --exclusive true --yes")
-    until(lambda: list_unit_alarms(node2) == {("alarm-unit-enabled", "apache2.service")}, 60)  # it needs no permit
+    node2.run("systemctl start apache2", check=False)  # its unit now needs a permit too, so it may stay enabled
+    assert not read_pid(node2, "apache2") and not list_unit_alarms(node2)
     node1.run(BREAK_APACHE_STOP)
     run_hbctl(node1, f"group move {NET}.100 node2", code=1)
     assert node1.run("pidof apache2") and not read_pid(node2, "apache2")
