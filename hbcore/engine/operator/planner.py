@@ -1588,10 +1588,12 @@ def _select_returns(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple
             return False
         return not eligibility.find_move_blocker(future, node, group, now_ns, CONSTRAINT_BLOCKERS)
 
-    failing_back = {change.subject for change in locations if fails_back(state.groups[change.subject], change.before)}
-    failing_back |= {
-        change.subject for change in locations if failing_back & state.constraint_index.find_scope(change.subject)
-    }
+    # A group with manual failover goes to its restored home in any case, so that move must be checked.
+    find_scope = state.constraint_index.find_scope
+    manual = {name for name, group in state.groups.items() if group.definition.has_manual_failover}
+    unbound = [change for change in locations if manual.isdisjoint(find_scope(change.subject))]
+    failing_back = {change.subject for change in unbound if fails_back(state.groups[change.subject], change.before)}
+    failing_back |= {change.subject for change in unbound if failing_back & find_scope(change.subject)}
     return tuple(change for change in locations if change.subject not in failing_back)
 
 

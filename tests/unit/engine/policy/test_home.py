@@ -20,6 +20,7 @@ from hbcore.model.effects import StoredState
 from hbcore.model.events import StateConfirmed
 from hbcore.model.omission import derive_omissions
 from hbcore.model.override import HomeOverride
+from hbcore.model.undo import Setting, SettingKind, StateChange
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
@@ -234,6 +235,21 @@ def test_edit_that_stops_a_group_cannot_also_make_its_failover_manual() -> None:
     proposed = ProposedGroups((replace(build_config(2).groups[0], exclusive=True),), True, {WEB: WEB})
     with pytest.raises(CommandRefusedError, match="change-needs-home"):
         forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
+
+
+def test_undo_checks_the_return_to_a_home_although_an_earlier_group_fails_back() -> None:
+    config = build_config(2, groups=2)
+    first, second = (replace(group, prefer=("node1", "node2")) for group in config.groups)
+    groups = (replace(first, takeover_delay_ns=0), replace(second, starts_after=(WEB,)))
+    sim = MajoritySim(replace(config, auto_failback=True, groups=groups))
+    sim.run(3)
+    earlier, present = Setting("node2"), Setting("node1")
+    subjects = ((SettingKind.LOCATION, WEB), (SettingKind.LOCATION, APP), (SettingKind.HOME, APP))
+    changes = tuple(StateChange(kind, name, earlier, present) for kind, name in subjects)
+    plan = get_engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.UNDO, restore=changes))
+    assert (plan.refused, plan.expected) == ("", ((APP, "node2"),))
+    command(sim, 1, "maintenance-on", "node2", "")
+    assert get_engine(sim, 1).plan(sim.node(1).now, plan.command).refused == "cannot-move"
 
 
 @both_modes
