@@ -31,6 +31,7 @@ from hbcore.engine.policy import (
     exclusion,
     fencing,
     forced_quorum,
+    health,
     home,
     ownership_transfer,
     replication,
@@ -757,10 +758,7 @@ class Engine:
         """Increment `generation` if the state of a node or group has changed."""
         state = self.state
         cluster_fingerprint = (
-            [
-                (peer.state(now_ns), peer.report.mode, peer.report.config_version, peer.report.groups)
-                for peer in state.peers.values()
-            ],
+            [(peer.state(now_ns), peer.report.mode) for peer in state.peers.values()],
             state.mode(),
             state.overrides.digest(),
             state.config_sync.mismatch,
@@ -839,7 +837,7 @@ def _progress_fingerprint(groups: list[Group]) -> object:
 
 
 def _status_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
-    """Return a comparable summary of the group's local state, whose changes clients, alerts and the history follow."""
+    """Return a comparable summary of the group state whose changes clients, alerts and the history follow."""
     return (
         group.phase,
         group.is_owner,
@@ -849,8 +847,8 @@ def _status_fingerprint(state: EngineState, group: Group, now_ns: int) -> object
         [entry.finding for entry in group.lifecycle.resources],
         group.failback.manual,
         group.decision,
-        group.checks.health,
-        state.group_connectivity(group, now_ns),
+        [eligibility.find_blocker(state, node, group, now_ns) for node in state.peers],
+        [health.node_health(state, group, node) for node in group.definition.prefer],
         [replica.state for replica in group.replicas],
     )
 
