@@ -10,12 +10,12 @@ import re
 from xml.etree import ElementTree
 
 from hbcore.pacemaker import tools
+from hbcore.pacemaker.cib.attributes import SECRET_PLACEHOLDER
 from hbcore.redact import MASK, SecretValues, find_secrets, is_secret_name, redact_secrets
 
 _OTHER_SECRET_NAME = re.compile(r"(?:key|auth|credentials?)$", re.IGNORECASE)  # here, too much masking is harmless
 # What a diagnosis needs of addresses, file systems and fence devices.
 _PUBLIC_PARAMETER = re.compile(r"ip|ipaddr|cidr_netmask|nic|port|plug|devices?|directory|fstype|drbd_resource|pcmk_\w+")
-_CIB_SECRET = "lrm://"  # stands for a value that cibsecret(8) keeps outside the CIB
 _COROSYNC_SECRET = re.compile(r"^([ \t]*(?:key|[\w.]*(?:pass|secret)\w*)[ \t]*:[ \t]*)\S.*", re.MULTILINE)
 # A value in a CIB diff, in an XML element or in an update of a node attribute, and the command line of a tool.
 _LOGGED_VALUE = re.compile(r"(@value=|\bInvoked: \S+ |\bSetting \S+\[[^\]\n]{0,255}\][^:\n]{0,255}: ).*")
@@ -40,7 +40,7 @@ class ReportMasker:
             name, value = element.get("name", ""), element.get("value", "")
             self._secrets.add(*find_secrets([value]))
             is_secret = is_secret_name(name) or _OTHER_SECRET_NAME.search(name) is not None
-            if (is_secret or element in alert_parts or element in parameters) and value not in ("", _CIB_SECRET):
+            if (is_secret or element in alert_parts or element in parameters) and value not in ("", SECRET_PLACEHOLDER):
                 self._secrets.add(*([value] if is_secret or "://" in value else []))
                 element.set("value", MASK)
         for element in cib.iter():

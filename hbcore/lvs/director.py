@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
@@ -89,15 +90,9 @@ class LoadBalancer:
     @property
     def errors(self) -> list[Message]:
         """The current errors in the configuration, name resolution, IPVS, and the checks that cannot run."""
-        unresolved = [
-            Message(code="lvs-unresolved", text=coded("lvs-unresolved", name=name))
-            for name in self._resolver.unresolved
-        ]
+        unresolved = [make_message("lvs-unresolved", name=name) for name in self._resolver.unresolved]
         results = (health.last_result for health in self.monitor.health.values() if not health.ran)
-        unchecked = [
-            Message(code=result.code, text=coded(result.code, **dict(result.args)))
-            for result in dict.fromkeys(filter(None, results))
-        ]
+        unchecked = [make_message(result.code, **dict(result.args)) for result in dict.fromkeys(results) if result]
         return [*self.watcher.errors, *unresolved, *self.ipvs.setup_errors, *self.ipvs.errors, *unchecked]
 
     def is_current(self) -> bool:

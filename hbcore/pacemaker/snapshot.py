@@ -109,7 +109,7 @@ async def capture(recent: PacemakerSnapshot | None = None) -> PacemakerSnapshot:
         raise ControlError("pcmk-stopped", output="no nodes found")
     pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password
     KNOWN_SECRETS.add(*find_secrets(f"{pair.get('name')}={pair.get('value', '')}" for pair in pairs))
-    if cib_xml.find("configuration//nvpair[@value='lrm://']") is not None:
+    if cib_xml.find(f"configuration//nvpair[@value='{attributes.SECRET_PLACEHOLDER}']") is not None:
         learn_cib_secrets()
     state = PacemakerSnapshot(mon_xml, cib_xml, corosync)
     if recent is not None and _describe_membership(state) != _describe_membership(recent):

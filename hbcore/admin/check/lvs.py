@@ -71,9 +71,12 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
     yield from problems
     findings = ProblemReport(name)
     group_ips = {address.ip for address in group.addresses}
-    negotiated = (virtual for virtual in reversed(director.services) if virtual.checktype not in ("connect", "ping"))
-    for ca, line in {one.verifycert: one.line for one in negotiated if one.service in TLS_SERVICES}.items():
-        if ca and (reason := _find_ca_error(ca)):
+    first_lines: dict[str, int] = {}  # by CA file
+    for virtual in director.services:
+        if virtual.verifycert and virtual.service in TLS_SERVICES and virtual.checktype not in ("connect", "ping"):
+            first_lines.setdefault(virtual.verifycert, virtual.line)
+    for ca, line in first_lines.items():
+        if reason := _find_ca_error(ca):
             findings.error(line, "lvs-ca-unusable", path=ca, reason=reason)
     for virtual in director.services:
         if (

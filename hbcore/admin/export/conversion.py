@@ -13,6 +13,7 @@ from hbcore.admin.export.source import ExportSource
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import MS, SECOND, Problem, Severity, SourceLocation
 from hbcore.pacemaker.cib import primitives
+from hbcore.pacemaker.cib.attributes import SECRET_PLACEHOLDER
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 from hbcore.redact import find_secrets
 
@@ -20,7 +21,6 @@ SCHEMA = "pacemaker-3.7"  # that of Pacemaker 2.1.0
 # The first DC sets the real value, but loses it if it adopts the CIB of a joining node. For a CIB without any, crm_diff
 # writes patches in a legacy format, which the cluster rejects.
 FEATURE_SET = "3.10.0"  # not newer than that of Pacemaker 2.1.0
-SECRET_PLACEHOLDER = "lrm://"  # Pacemaker reads such a value from a file; see cibsecret(8)
 MAX_SECRET_BYTES = 254  # Pacemaker truncates a longer one (lib/common/cib_secrets.c)
 _RESERVED_VALUES = (SECRET_PLACEHOLDER, "#default")
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")  # XML 1.0, section 2.2

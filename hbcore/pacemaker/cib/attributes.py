@@ -32,6 +32,7 @@ RENAMED_PROPERTIES = {
     "fence-reaction": "fencing-reaction",
 }
 RENAMING_FEATURE_SET = "3.20.5"  # CRM_FEATURE_SET of Pacemaker 3.0.2
+SECRET_PLACEHOLDER = "lrm://"  # Pacemaker reads such a value from a file; see cibsecret(8)
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9_.-]")
 _SECTIONS = {"": "crm_config", "resource": "rsc_defaults", "operation": "op_defaults"}
 

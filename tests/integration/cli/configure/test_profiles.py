@@ -123,11 +123,12 @@ def test_heartbeats_files_with_a_writable_share_keep_their_meaning_and_get_a_war
 
 
 @pytest.mark.parametrize(("mount_point", "is_refused"), [("/srv", False), ("/srv/my", True), ("/var/lib/mysql", True)])
+@pytest.mark.parametrize("section", ["mysqld", "mariadb-{version}"])
 def test_database_is_asked_where_its_data_is(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mount_point: str, is_refused: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mount_point: str, is_refused: bool, section: str
 ) -> None:
     version = re.findall(r"Distrib (\d+\.\d+)", subprocess.check_output(["mariadb-admin", "--version"], text=True))[0]
-    (tmp_path / ".my.cnf").write_text(f"[mariadb-{version}]\ndatadir = /srv/mysql\n")
+    (tmp_path / ".my.cnf").write_text(f"[{section.format(version=version)}]\ndatadir = /srv/mysql\n")
     monkeypatch.setenv("HOME", str(tmp_path))
     config = parse_valid("", "", f"node1 {IP} Filesystem::/dev/sdq1::{mount_point}::ext4 systemd:mariadb\n")
     assert bool(databases.find_problems(config, "node1", None)) is is_refused
