@@ -63,7 +63,7 @@ def list_unmounted(resource: Resource, drbd_resources: Iterable[str] = ()) -> se
 
 
 def is_same_file(first: str, second: str) -> bool:
-    """True if both paths are known to lead to one file or directory."""
+    """True if both paths refer to the same file or directory; False if they do not, or if that cannot be checked."""
     with suppress(OSError, subprocess.SubprocessError):
         return len(set(_run("stat", "--dereference", "--format=%d:%i", "--", first, second).split())) == 1
     return False

@@ -150,7 +150,7 @@ class SystemdDriver:
         return 0
 
     async def read_stop_limit(self, unit: str) -> float:
-        """Return the seconds that a whole stop of a service may take; systemd's default if that is unknown."""
+        """Return a service's stop timeout plus a margin, in seconds. Use systemd's default if it cannot be read."""
         with contextlib.suppress(DBusError, OSError, EOFError):
             async with asyncio.timeout(STOP_QUERY_TIMEOUT_S):
                 return await self._read_stop_timeout(unit) + STOP_MARGIN_S

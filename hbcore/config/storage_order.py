@@ -112,7 +112,7 @@ def _check_recursive_binds(group: GroupDef, mount_points: Collection[PurePosixPa
 
 
 def _check_relative_mount_points(group: GroupDef, report: ProblemReport) -> None:
-    """Refuse a mount point that every other check would miss, although the mount succeeds."""
+    """Refuse a relative mount point. It can be mounted, but the other storage checks ignore it."""
     for resource in (*group.resources, *group.disabled):
         _, directory, _ = resource.filesystem or ("", "", "")
         if directory and not directory.startswith("/"):

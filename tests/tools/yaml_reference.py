@@ -168,7 +168,8 @@ def _render_top_level_table(config: ClusterConfig) -> str:
             _format_literals(hbcore_yaml.VM_PAUSES_CHOICES),
             "`never`" if config.is_never_paused else "`possible`",
             "`never` states that no node is ever paused, suspended or restored with its memory. Only then is the "
-            "[watchdog](fencing.md#fencing-by-watchdog) of a virtual machine proof, and a fenced one powered on again",
+            "[watchdog](fencing.md#fencing-by-watchdog) of a virtual machine proof. It also allows a fenced virtual "
+            "machine to be powered on again",
         ),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),

@@ -183,7 +183,7 @@ def _is_partly_moved(state: EngineState, group: Group, node: str, now_ns: int) -
     """True if only a part of a group with manual failover runs on `node`, which is not its home.
 
     That may be a database with the latest writes, or a stale one that started at boot. Only the administrator knows.
-    An owner knows too: it has never frozen, so what it runs is the remainder of its own move.
+    This does not apply on the owner. It has not frozen the group, so the resources are left over from its own move.
     """
     is_complete = state.reports.live_run_states(group, now_ns)[node] is GroupRunState.STARTED
     return not is_complete and not group.is_owner and not home.permits(state, group, node, now_ns)
