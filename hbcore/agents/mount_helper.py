@@ -10,6 +10,7 @@ between runs, so a mount is adopted whoever has made it.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import signal
@@ -17,8 +18,9 @@ import stat
 import sys
 import time
 from collections import namedtuple
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, nullcontext, suppress
+from itertools import pairwise
 from pathlib import Path
 
 from hbcore.trusted_paths import find_replaceable, make_directories, open_path, resolve_trusted_links
@@ -33,12 +35,17 @@ _CACHING_REMOTE_TYPES = (*_SHARE_TYPES, "ceph", "lustre")
 _UNCHECKED_TYPES = re.compile(r"ext3|ext4(dev)?|xfs|jfs|reiser(fs|4)|nss|v?fat|gfs2|ocfs2|lustre|zfs|cvfs|none")
 _FSCK_UNCORRECTED = 4  # fsck(8): lower exit codes mean that the file system is consistent now
 _SYS_PIDFD_OPEN, _SYS_PIDFD_GETFD = 434, 438  # the same on every architecture; Python has no wrapper for the latter
+_CLONE_FS, _CLONE_NEWNS = 0x200, 0x20000  # <linux/sched.h>
+_MS_RSLAVE, _UMOUNT_NOFOLLOW = 0x84000, 8  # <sys/mount.h>; the former is MS_SLAVE | MS_REC
 _TAG = re.compile(r"(PART)?(UUID|LABEL)=")
 _TAG_OPTION = re.compile(r"(?:(-U|--uuid[= ])|-L|--label[= ]) *")
 _PROPAGATION = re.compile(r"r?(shared|slave|private|unbindable)")
 
-# A line of proc_pid_mountinfo(5). `peers` is its "shared:N" field, or "".
-Mount = namedtuple("Mount", "id parent device root directory options peers fstype source")
+# A line of proc_pid_mountinfo(5). `peers` and `master` are its fields "shared:N" and "master:N", or "".
+Mount = namedtuple("Mount", "id parent device root directory options peers master fstype source")
+Lineage = tuple[Mount, ...]  # a mount, followed by its parent and further ancestors
+_OWN_PROCESS = "/proc/self"
+_VISITOR = "thread-self"  # the same for a thread in `_enter_namespaces`, where /proc may be anything
 
 
 class MountError(Exception):
@@ -112,8 +119,9 @@ def stop(directory: str) -> None:
     limit_s = FAST_STOP_S if _get_parameter("fast_stop").lower() in _TRUE else float("inf")
     delay_s = float(_get_parameter("signal_delay", "1"))
     busy_since_s = None
-    while mounts := _list_next_unmounts(directory):
-        if any([_unmount(mount) for mount in mounts]):  # noqa: C419 - each one is tried
+    while mounts := _prepare_next_unmounts(directory):
+        busy = _unmount_copies(mounts)
+        if any([_unmount(mount) for mount in mounts if mount not in busy]):  # noqa: C419 - each one is tried
             busy_since_s = None  # the users of the next mount have not been asked to exit yet
             continue
         now_s = time.monotonic()
@@ -124,7 +132,7 @@ def stop(directory: str) -> None:
             names = _get_parameter("kill_signals", "KILL") if is_overdue else _get_parameter("term_signals", "TERM")
             _signal_holders(mounts, names.upper().split())
         if elapsed_s >= patience_s:
-            raise MountError(f"could not unmount {mounts[0].directory}")
+            raise MountError(f"could not unmount {next(iter(mounts)).directory}")
         time.sleep(min(delay_s, patience_s / 8))
 
 
@@ -155,28 +163,151 @@ def _has_source(mount: Mount) -> bool:
     return is_share and mount.source.rstrip("/") == source.rstrip("/")
 
 
-def _list_next_unmounts(directory: str) -> list[Mount]:
-    """Return the mounts that must go next: those below the directory, its bind mounts, and finally its own."""
+def _prepare_next_unmounts(directory: str) -> dict[Mount, Lineage]:
+    """Return the mounts that must go next: those below the directory, its bind mounts, and finally its own.
+
+    Each has its lineage up to the first shared ancestor if `_unmount_copies` must remove its copies, and otherwise ().
+    """
     table = _read_mounts()
     own = _find_own_mounts(directory, table)
     if not own:
-        return []
+        return {}
     parents = {mount.parent for mount in table}
     top = next(mount for mount in reversed(own) if all(other.parent != mount.id for other in own))
-    peers = {mount for mount in table if top.peers and mount.peers == top.peers} - {top}
-    doomed = {top}
-    if not _is_bind() and top.source.startswith("/dev/") and _has_source(top):
+    doomed = {top.id: top}
+    if top.peers and not _is_bind() and top.source.startswith("/dev/") and _has_source(top):
         # A bind mount joins the peer group of its source, and a separate mount of the device does not
         # (mount_namespaces(7)). The former would keep the disk from being released, and the latter is not ours.
-        doomed |= peers
-    elif peers and top.id in parents and ("rbind" in _list_options() or not _has_source(top)):
-        # The mounts below may be copies of the host's own, which an unmount would propagate to. The price is that the
-        # copy of this mount in a sandboxed service stays, and keeps its disk busy. So a group's disk never gets here.
-        with _pin(top.directory, top) as target:
-            _run_checked("mount", "--make-rslave", *target)
-    while children := {mount for mount in table if any(mount.parent == other.id for other in doomed)} - doomed:
+        doomed |= {mount.id: mount for mount in table if mount.peers == top.peers}
+    while children := {mount.id: mount for mount in table if mount.parent in doomed and mount.id not in doomed}:
         doomed |= children
-    return [mount for mount in doomed - {top} if mount.id not in parents] or [top]
+    # An unmount propagates to the peers of its parent. If one of them stays, as the source of an `rbind` does, the
+    # host would lose its own mount, such as /dev/pts. A slave propagates nothing back.
+    staying = {mount.peers for mount in table if mount.peers and mount.id not in doomed}
+    for mount in doomed.values():
+        if mount.id in parents and mount.peers in staying and not any(map(_make_slave, _trace(mount, doomed))):
+            raise MountError(f"{mount.directory} is covered, or has been replaced")
+    current = {mount.id: mount for mount in _read_mounts()}
+    leaves = [mount for mount in doomed.values() if mount != top and mount.id not in parents] or [top]
+    return {mount: _trace_to_shared(mount, current) if mount.parent in doomed else () for mount in leaves}
+
+
+def _trace(mount: Mount, mounts: Mapping[str, Mount]) -> Lineage:
+    """Return a mount with its ancestors among `mounts`, which are by ID."""
+    lineage = [mount]
+    while (parent := mounts.get(lineage[-1].parent)) and parent not in lineage:  # the root may be its own parent
+        lineage.append(parent)
+    return tuple(lineage)
+
+
+def _trace_to_shared(mount: Mount, mounts: Mapping[str, Mount]) -> Lineage:
+    """Return a mount's lineage up to the first shared ancestor; () if that is its parent, or if it has none."""
+    lineage = _trace(mount, mounts)
+    depth = next((depth for depth, ancestor in enumerate(lineage) if depth and ancestor.peers), 0)
+    return lineage[: depth + 1] if depth > 1 else ()
+
+
+def _make_slave(mount: Mount, process: str = _OWN_PROCESS) -> bool:
+    """Keep unmounts anywhere below a mount from propagating. Return False if its directory does not lead to it."""
+    try:
+        fd = os.open(mount.directory, os.O_PATH)
+    except OSError:
+        return False
+    try:
+        name = f"{process}/fd/{fd}"
+        if is_found := _read_mount_id(name, process=process) == mount.id:
+            _call_libc("mount", None, name.encode(), None, _MS_RSLAVE, None)
+        return is_found
+    finally:
+        os.close(fd)
+
+
+def _unmount_copies(mounts: Mapping[Mount, Lineage]) -> set[Mount]:
+    """Unmount the copies that propagation no longer reaches, and return the mounts of which a copy is busy.
+
+    A sandboxed service has a copy of every mount, which the kernel removes only once nothing is mounted below it. One
+    leftover would thus keep the disk in use. Propagation cannot remove the copies of an `rbind` without the originals,
+    because both are in one peer group. So we enter each mount namespace, and find the copies by their position.
+    """
+    lineages = [lineage for lineage in mounts.values() if lineage]
+    if not lineages:
+        return set()
+    from concurrent.futures import ThreadPoolExecutor
+
+    busy: set[Mount] = set()
+
+    def visit_namespaces() -> None:
+        # Only this thread leaves our namespace. It must neither run nor import anything, because the files there may
+        # be another user's. The first call imports ctypes, and lets the thread have a root directory of its own.
+        _call_libc("unshare", _CLONE_FS)
+        for _ in _enter_namespaces():
+            table = {mount.id: mount for mount in _read_mounts(_VISITOR)}
+            parents = {mount.parent for mount in table.values()}
+            for lineage in lineages:
+                for copy in _find_copies(lineage, table):
+                    is_due = copy[0].id not in parents and all(copy[0].id != mount.id for mount in mounts)
+                    if is_due and _unmount_copy(copy) == errno.EBUSY:
+                        busy.add(lineage[0])
+
+    with ThreadPoolExecutor(1) as executor:
+        executor.submit(visit_namespaces).result()
+    return busy
+
+
+def _enter_namespaces() -> Iterator[None]:
+    """Move the calling thread to the mount namespace of each process in turn, with our /proc as its directory."""
+    proc_fd = os.open("/proc", os.O_PATH)
+    os.fchdir(proc_fd)
+    visited = set()
+    try:
+        for pid in filter(str.isdigit, os.listdir()):
+            try:
+                with open(f"{pid}/ns/mnt", "rb", buffering=0) as namespace:
+                    if (inode := os.fstat(namespace.fileno()).st_ino) in visited:
+                        continue
+                    _call_libc("setns", namespace.fileno(), _CLONE_NEWNS)
+            except OSError:  # it has exited, or is outside our container
+                continue
+            visited.add(inode)
+            os.fchdir(proc_fd)
+            yield
+    finally:
+        os.close(proc_fd)
+
+
+def _find_copies(lineage: Lineage, mounts: Mapping[str, Mount]) -> Iterator[Lineage]:
+    """Yield the lineages among `mounts` that are copies of this one, even at another path, as in a container."""
+    for mount in mounts.values():
+        if mount.device == lineage[0].device:
+            copy = _trace(mount, mounts)[: len(lineage)]
+            is_receiver = copy[-1].master or copy[-1].peers == lineage[-1].peers  # a private one has opted out
+            if is_receiver and _list_positions(copy) == _list_positions(lineage):
+                yield copy
+
+
+def _list_positions(lineage: Lineage) -> list[tuple[object, ...]]:
+    """Return what each mount of a lineage shows, and which directory of its parent's file system it covers."""
+    return [
+        (mount.device, mount.root, parent.device, Path(parent.root, os.path.relpath(mount.directory, parent.directory)))
+        for mount, parent in pairwise(lineage)
+    ]
+
+
+def _unmount_copy(copy: Lineage) -> int | None:
+    """Unmount a copy in the calling thread's namespace, without propagation. Return the error number, if any."""
+    path = Path(copy[0].directory)
+    try:
+        if _make_slave(copy[-2], _VISITOR):  # it may be a peer of the original too
+            fd = os.open(path.parent, os.O_PATH)
+            try:
+                target = f"{_VISITOR}/fd/{fd}/{path.name}"
+                if _read_mount_id(target, os.O_NOFOLLOW, _VISITOR) == copy[0].id:
+                    _call_libc("umount2", os.fsencode(target), _UMOUNT_NOFOLLOW)
+            finally:
+                os.close(fd)
+    except OSError as error:  # a user namespace locks its mounts; the daemon then finds the disk still in use
+        return error.errno
+    return None
 
 
 def _unmount(mount: Mount) -> bool:
@@ -245,7 +376,7 @@ def _is_holder(pid: int, mounts: Collection[Mount], sockets: Collection[str]) ->
                 used.add(_read_mount_id(link))
     if not used or any(mount.id in used for mount in mounts):
         return bool(used)
-    copies = {(mount.device, mount.root, mount.directory) for mount in _read_mounts(str(pid)) if mount.id in used}
+    copies = {(mount.device, mount.root, mount.directory) for mount in _read_mounts(f"/proc/{pid}") if mount.id in used}
     return any((mount.device, mount.root, mount.directory) in copies for mount in mounts)
 
 
@@ -304,7 +435,7 @@ def _find_source() -> str:
 
 
 @contextmanager
-def _pin(directory: str, mount: Mount | None = None, *, is_for_child: bool = False) -> Iterator[tuple[str, ...]]:
+def _pin(directory: str, *, is_for_child: bool = False) -> Iterator[tuple[str, ...]]:
     """Yield the arguments that name a directory for mount(8), even if another user replaces it with a link meanwhile.
 
     The plain path is preferred where nobody can, because mount(8) and its helpers also record the name.
@@ -317,30 +448,28 @@ def _pin(directory: str, mount: Mount | None = None, *, is_for_child: bool = Fal
         return
     fd = open_path(path, os.O_PATH | os.O_DIRECTORY)
     try:
-        name = f"/proc/{os.getpid()}/fd/{fd}"
-        if mount is not None and _read_mount_id(name) != mount.id:
-            raise MountError(f"{directory} has been replaced")
-        yield "--no-canonicalize", name
+        yield "--no-canonicalize", f"/proc/{os.getpid()}/fd/{fd}"
     finally:
         os.close(fd)
 
 
-def _read_mounts(pid: str = "self") -> list[Mount]:
+def _read_mounts(process: str = _OWN_PROCESS) -> list[Mount]:
     """Read the mount table, which must be complete. Any user can choose the names in it, with FUSE."""
     mounts = []
-    for line in os.fsdecode(Path(f"/proc/{pid}/mountinfo").read_bytes()).split("\n")[:-1]:
+    for line in os.fsdecode(Path(process, "mountinfo").read_bytes()).split("\n")[:-1]:
         head, _, tail = line.partition(" - ")
         fields = [re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), field) for field in head.split(" ")]
         peers = next((field for field in fields[6:] if field.startswith("shared:")), "")
+        master = next((field for field in fields[6:] if field.startswith("master:")), "")
         fstype, source, *_ = tail.split(" ")
-        mounts.append(Mount._make([*fields[:6], peers, fstype, source.replace(r"\040", " ")]))
+        mounts.append(Mount._make([*fields[:6], peers, master, fstype, source.replace(r"\040", " ")]))
     return mounts
 
 
-def _read_mount_id(path: str, flags: int = 0) -> str:
+def _read_mount_id(path: str, flags: int = 0, process: str = _OWN_PROCESS) -> str:
     fd = os.open(path, os.O_PATH | flags)  # does not involve the file system, which may hang
     try:
-        return Path(f"/proc/self/fdinfo/{fd}").read_text().partition("mnt_id:")[2].split()[0]
+        return Path(f"{process}/fdinfo/{fd}").read_bytes().partition(b"mnt_id:")[2].split()[0].decode()
     finally:
         os.close(fd)
 
@@ -356,6 +485,15 @@ def _list_options() -> list[str]:
 
 def _is_bind() -> bool:
     return not {"bind", "rbind"}.isdisjoint(_list_options())
+
+
+def _call_libc(name: str, *args: int | bytes | None) -> None:
+    """Make a system call for which Python 3.11 has no function. Raises OSError."""
+    import ctypes
+
+    words = [ctypes.c_ulong(arg) if isinstance(arg, int) else arg for arg in args]
+    if getattr(ctypes.CDLL(None, use_errno=True), name)(*words):
+        raise OSError(ctypes.get_errno(), f"{name}: {os.strerror(ctypes.get_errno())}")
 
 
 def _run(*argv: str) -> int:

@@ -102,7 +102,7 @@ def check_mount_points(groups: Sequence[GroupDef], targets: Mapping[str, Sequenc
 
 
 def _check_recursive_binds(group: GroupDef, mount_points: Collection[PurePosixPath], report: ProblemReport) -> None:
-    """Refuse `rbind` for a group's disk. Its copy in a sandboxed service would outlast the stop, which then fails."""
+    """Refuse `rbind` for a group's disk. Its copy in a user namespace would outlast the stop, which then fails."""
     for resource in group.resources:
         if resource.filesystem is None or "rbind" not in resource.mount_options:
             continue

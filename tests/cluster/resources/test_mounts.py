@@ -25,6 +25,8 @@ from hbcore.model.events import OperationOutcome
 from tests.support.cluster.shared_disk import run
 
 STOCK_AGENT = "/usr/lib/ocf/resource.d/heartbeat/Filesystem"
+# A service's mounts are slaves of the host's, and then shared again; see MountFlags= in systemd.exec(5).
+SYSTEMD_SANDBOX = ("unshare", "--mount", "--propagation=slave", "sh", "-c", 'mount --make-rshared / && exec "$@"', "sh")
 pytestmark = [
     pytest.mark.system,
     pytest.mark.needs("mkfs.ext4", "losetup", "unshare", STOCK_AGENT),
@@ -181,6 +183,81 @@ def test_stop_releases_the_disk_from_a_sandboxed_service_despite_a_mount_below_i
     host.require("stop", host.data, export, options="bind")
     host.require("stop", disk, host.data)
     os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
+def _mount_host_tree(host: Host) -> Path:
+    """Return a directory with mounts below it, some nested and some stacked, as in /dev or /proc."""
+    for name in ("srv/a", "srv/a/nested", "srv/stacked", "srv/stacked"):
+        run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(host.root / name))
+    return host.root / "srv"
+
+
+def _list_mounts_of(process: subprocess.Popen[bytes], directory: Path) -> list[str]:
+    lines = Path(f"/proc/{process.pid}/mountinfo").read_text().splitlines()
+    return sorted(name for line in lines if (name := line.split(" ")[4]).startswith(f"{directory}/"))
+
+
+@pytest.mark.parametrize("propagation", ["rshared", "rslave", "rprivate"])
+def test_stop_leaves_the_originals_of_an_rbind_below_the_disk_and_releases_it_everywhere(
+    host: Host, propagation: str
+) -> None:
+    disk, source = host.add_disk(), _mount_host_tree(host)
+    originals = host.list_mounts()
+    host.require("start", disk, host.data)
+    run("mount", "--mkdir", "--bind", str(host.data), str(host.root / "export"))
+    sandboxes = [host.hold("", *SYSTEMD_SANDBOX)]  # gets its copy by propagation, and the others by inheritance
+    run("mount", "--mkdir", "--rbind", f"--make-{propagation}", str(source), str(host.data / "jail/srv"))
+    sandboxes += [host.hold("", *SYSTEMD_SANDBOX), host.hold("", "unshare", "--mount", "--propagation=unchanged")]
+    elsewhere = f"mount --mkdir --rbind {host.root} {host.root}/host"  # as in a container that monitors its host
+    sandboxes.append(host.hold(f"assert not os.system({elsewhere!r})", "unshare", "--mount", "--propagation=slave"))
+    before = [_list_mounts_of(sandbox, source) for sandbox in sandboxes]
+    host.require("stop", disk, host.data)
+    assert host.list_mounts() == originals
+    assert [_list_mounts_of(sandbox, source) for sandbox in sandboxes] == before
+    assert [sandbox.poll() for sandbox in sandboxes] == [None] * len(sandboxes)
+    os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
+def test_stop_ends_the_users_of_an_rbind_but_not_those_of_its_originals(host: Host) -> None:
+    disk, source = host.add_disk(), _mount_host_tree(host)
+    originals = host.list_mounts()
+    host.require("start", disk, host.data)
+    run("mount", "--mkdir", "--rbind", str(source), str(host.data / "srv"))
+    bystanders = [host.hold(f"os.chdir('{source}/a/nested')", *prefix) for prefix in ((), SYSTEMD_SANDBOX)]
+    holders = [
+        host.hold(f"os.chdir('{host.data}/srv/stacked')"),
+        host.hold(f"os.chdir('{host.data}/srv/a/nested')", *SYSTEMD_SANDBOX),
+    ]
+    host.require("stop", disk, host.data, fast_stop="yes")
+    assert [process.poll() for process in (*holders, *bystanders)] == [-signal.SIGTERM, -signal.SIGTERM, None, None]
+    assert host.list_mounts() == originals
+    os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
+@pytest.mark.parametrize("name", ["srv", "srv/later"])
+def test_stop_leaves_a_mount_of_the_host_that_has_propagated_to_a_bind_mount_below_the_disk(
+    host: Host, name: str
+) -> None:
+    disk = host.add_disk()
+    (host.root / "srv").mkdir()
+    host.require("start", disk, host.data)
+    run("mount", "--mkdir", "--bind", str(host.root / "srv"), str(host.data / "srv"))
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(host.root / name))
+    host.hold("", *SYSTEMD_SANDBOX)
+    host.require("stop", disk, host.data)
+    assert host.list_mounts() == [name]
+    os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
+def test_stop_of_a_bind_mount_leaves_a_later_mount_below_its_source(host: Host) -> None:
+    source = host.root / "source"
+    source.mkdir()
+    host.require("start", source, host.data, options="bind")
+    run("mount", "--mkdir", host.add_disk(), str(source / "disk"))
+    sandbox = host.hold("", *SYSTEMD_SANDBOX)
+    host.require("stop", source, host.data, options="bind")
+    assert host.list_mounts() == ["source/disk"]
+    assert _list_mounts_of(sandbox, host.root) == [f"{source}/disk"]
 
 
 def test_name_of_a_socket_cannot_get_another_process_signaled(host: Host) -> None:
