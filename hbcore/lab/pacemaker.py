@@ -14,6 +14,8 @@ import time
 from pathlib import Path
 
 from hbcore import python_argv
+from hbcore.api.client.pacemaker_launcher import PACEMAKER_USER
+from hbcore.api.server.auth import OPERATOR_GROUP
 from hbcore.lab.machines import syscalls
 
 FENCE_AGENT = "fence_lab"
@@ -106,18 +108,18 @@ def prepare_directories() -> None:
     ):
         Path(path).mkdir(parents=True, exist_ok=True)
         Path(path).chmod(mode)
-    shutil.chown("/run/crm", "hacluster", "haclient")
+    shutil.chown("/run/crm", PACEMAKER_USER, OPERATOR_GROUP)
     STATE_DIR.parent.chmod(0o711)
     first_boot = not STATE_DIR.exists()
     for name in ("", "blackbox", "cib", "cores", "pengine"):
         (STATE_DIR / name).mkdir(exist_ok=True)
-        shutil.chown(STATE_DIR / name, "hacluster", "haclient")
+        shutil.chown(STATE_DIR / name, PACEMAKER_USER, OPERATOR_GROUP)
         (STATE_DIR / name).chmod(0o755 if not name else 0o750)
     Path("/var/lib/pacemaker").symlink_to(STATE_DIR)
     addresses = read_node_addresses()
     if first_boot:
         (STATE_DIR / "cib/cib.xml").write_text(render_cib(addresses))
-        shutil.chown(STATE_DIR / "cib/cib.xml", "hacluster", "haclient")
+        shutil.chown(STATE_DIR / "cib/cib.xml", PACEMAKER_USER, OPERATOR_GROUP)
         (STATE_DIR / "cib/cib.xml").chmod(0o600)
     Path("/etc/ha.d/ha.cf").unlink(missing_ok=True)  # the lab's template is for hbcored
     corosync_dir = Path("/etc/corosync")

@@ -5,10 +5,9 @@ from __future__ import annotations
 import grp
 import pwd
 
+from hbcore.api.client.pacemaker_launcher import PACEMAKER_USER
 from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.model.config import Problem, Severity, SourceLocation
-
-CIB_USER = "hacluster"
 
 
 def check_operators() -> list[Problem]:
@@ -16,6 +15,6 @@ def check_operators() -> list[Problem]:
     if (gid := lookup_gid(OPERATOR_GROUP)) is None:
         return []
     users = {*grp.getgrgid(gid).gr_mem, *(user.pw_name for user in pwd.getpwall() if user.pw_gid == gid)}
-    names = ", ".join(sorted(users - {CIB_USER, "root"}))
+    names = ", ".join(sorted(users - {PACEMAKER_USER, "root"}))
     error = Problem(SourceLocation("/etc/group"), Severity.ERROR, "migration-operators", (("users", names),))
     return [error] if names else []

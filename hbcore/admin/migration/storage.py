@@ -19,9 +19,9 @@ from pathlib import Path
 import msgspec
 
 from hbcore.admin.export.convert import AUTHKEY, CIB_XML, COROSYNC_CONF, SCRIPT_AGENT_FILE
-from hbcore.admin.export.operators import CIB_USER
 from hbcore.admin.export.resources import SCRIPT_AGENT
 from hbcore.agents import ocf
+from hbcore.api.client.pacemaker_launcher import PACEMAKER_USER
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import MigrationPlan, MigrationRecord
 from hbcore.host.storage import atomic_file
@@ -122,7 +122,7 @@ def install(cib: str) -> None:
         _write(path, _get_work_path(_STAGED, name).read_bytes(), mode)
     atomic_file.write_bytes(CIB_PATH, cib.encode())
     with open(CIB_PATH, "rb", opener=open_path) as file:
-        os.fchown(file.fileno(), pwd.getpwnam(CIB_USER).pw_uid, CIB_PATH.parent.stat().st_gid)
+        os.fchown(file.fileno(), pwd.getpwnam(PACEMAKER_USER).pw_uid, CIB_PATH.parent.stat().st_gid)
         os.fsync(file.fileno())
 
 
