@@ -37,6 +37,7 @@ from hbcore.model.config_sync import (
     list_edited_groups,
     list_recovery_steps,
     list_steps,
+    restrict_omissions,
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, ProposalChanged, VersionDamaged, VersionDeferred
@@ -311,7 +312,8 @@ class ConfigFollower:
         local, *peers = list_node_versions(self._state, clock.now_ns())
         steps = list_steps(local, peers, len(self._state.config.nodes))
         if self._edited is not None:
-            steps = list(moves.order_steps(self._state, steps, self._edited.draft.groups, clock.now_ns()))
+            ordered = moves.order_steps(self._state, steps, self._edited.draft.groups, clock.now_ns())
+            steps = list(restrict_omissions(ordered, peers))
         steps += list_recovery_steps(local, peers, self._state.config_sync.newest)
         if (head := self._head) is not None:
             steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet

@@ -6,10 +6,11 @@ interleavings.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.model.config import ClusterConfig, ConfigVersion, GroupDef
 from hbcore.model.group_change import has_same_resources
@@ -114,6 +115,21 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
         version = ConfigVersion(parents[0].number + 1, local.proposal.digest)
         steps.append(SyncStep(SyncAction.PROPOSE, version, parents=parents))
     return steps
+
+
+def restrict_omissions(steps: Iterable[SyncStep], peers: Sequence[NodeVersion]) -> Iterator[SyncStep]:
+    """Yield the `steps`, but no OMIT that would replace a version with other contents.
+
+    The nodes have agreed to replace their versions with the edited files, whereas an intermediate version has this
+    node's old ones. A peer that has already committed the edit would accept it as a descendant, and overwrite its
+    files. So an OMIT has no parent but the local version. A server with other contents might then never load it, and
+    the groups would stay down, so the step waits for that server. A witness can follow with the second version.
+    """
+    for step in steps:
+        if step.action is not SyncAction.OMIT:
+            yield step
+        elif all(peer.is_witness or peer.version.digest == step.version.digest for peer in peers):
+            yield replace(step, parents=())
 
 
 def list_recovery_steps(local: NodeVersion, peers: Sequence[NodeVersion], newest: ConfigVersion) -> list[SyncStep]:

@@ -139,6 +139,28 @@ def test_node_with_a_longer_history_starts_no_second_database(topology: int) -> 
     assert scenario.checker.violations == []
 
 
+def test_edited_files_are_not_reverted_on_a_diverged_node_that_has_committed_them() -> None:
+    scenario = start_cluster()
+    first, second = scenario.nodes
+    for node in scenario.nodes:
+        node.machine.power_off()
+    config = first.files.config
+    for change, node in enumerate(scenario.nodes):  # the groups swap a service, which takes two versions
+        services = ([SERVICES["web"][0]], []) if node is first else ([], [SERVICES["web"][0]])
+        groups = (build_group(config.resource_nodes, ADDRESSES[n], *services[n], exclusive=False) for n in range(2))
+        node.files = SimFiles(replace(config, groups=tuple(groups)), frozenset({change}))
+        assert scenario.apply_locally(node)
+    first.files = edited = second.files
+    scenario.repair()
+    scenario.world.run(10)
+    assert first.files == second.files == second.head.files == edited
+    assert first.reports_divergence and not first.machine.omitted_groups
+    assert scenario.apply(first, edited, force=True)
+    scenario.world.run(10)
+    assert first.head.ref == second.head.ref and first.head.files == edited
+    assert scenario.checker.violations == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2, 114, 174])
 def test_groups_that_are_limited_to_some_nodes_are_safe_and_converge(seed: int) -> None:

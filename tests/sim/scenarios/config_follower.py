@@ -207,7 +207,8 @@ class SimConfigFollower:
         local, *peers = list_node_versions(engine.state, self.machine.now)
         self.reports_divergence = any(config_sync.are_siblings(local.version, peer.version) for peer in peers)
         steps = config_sync.list_steps(local, peers, len(self.machine.config.nodes))
-        steps = list(moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now))
+        ordered = moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now)
+        steps = list(config_sync.restrict_omissions(ordered, peers))
         for step in steps + config_sync.list_recovery_steps(local, peers, engine.state.config_sync.newest):
             if step.version.number > self.head.number and self._take_step(step):
                 self._checker.count(f"version by {step.action}")

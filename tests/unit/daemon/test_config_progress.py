@@ -13,13 +13,16 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
 from hbcore.api.errors import make_message
 from hbcore.api.schema.status import ClusterStatus
+from hbcore.daemon.api.config_worker import EditedFiles
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, FETCH_TIMEOUT_NS, ProgressTracker
+from hbcore.host import clock
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import MS, ConfigVersion
-from hbcore.model.events import VersionDamaged
+from hbcore.model.config_sync import NodeVersion, SyncAction, SyncStep, restrict_omissions
+from hbcore.model.events import ProposalChanged, VersionDamaged
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState, OwnershipState, Proposal
 from tests.support.engine.single_node import non_owner_node, owner_node
 
@@ -120,6 +123,32 @@ def test_edited_files_and_a_version_that_is_not_loaded_are_warnings() -> None:
     status = observer.hear(FIRST, edited=5)
     assert list_codes(status) == {"alarm-config-edited", "alarm-config-unloaded"}
     assert evaluate_health(status).state == "warning"
+
+
+@pytest.mark.parametrize(("peer_digest", "actions"), [(FIRST.digest, [SyncAction.OMIT]), (5, []), (99, [])])
+def test_intermediate_version_of_edited_files_waits_for_a_server_with_other_contents(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, peer_digest: int, actions: list[SyncAction]
+) -> None:
+    observer = Observer()
+    node, follower = observer.node, create_follower(observer, tmp_path)
+    monkeypatch.setattr(clock, "now_ns", lambda: node.now)
+    draft = replace(node.config, groups=(replace(node.config.groups[0], exclusive=True),))
+    follower._edited = EditedFiles(5, draft, None, is_loaded=True)
+    event = node.heartbeat(epoch=4)
+    report = replace(
+        event.heartbeat.report,
+        config_version=ConfigVersion(1, peer_digest),
+        proposal=Proposal() if peer_digest == 5 else Proposal(5, True),
+        overrides_digest=node.engine.state.overrides.digest(),
+    )
+    node.step(ProposalChanged(Proposal(5, True)), replace(event, heartbeat=replace(event.heartbeat, report=report)))
+    assert [step.action for step in follower._list_steps()] == actions
+
+
+def test_intermediate_version_neither_waits_for_a_witness_nor_replaces_its_version() -> None:
+    witness = NodeVersion("node3", ConfigVersion(1, 5), is_witness=True)
+    step = SyncStep(SyncAction.OMIT, ConfigVersion(2, FIRST.digest), parents=(FIRST, witness.version))
+    assert list(restrict_omissions([step], [NodeVersion("node2", FIRST), witness])) == [replace(step, parents=())]
 
 
 def test_further_commits_do_not_hide_a_stuck_node() -> None:
