@@ -37,7 +37,7 @@ class Replica(Struct):
         resumed_ns: When I/O was last seen to resume.
         spent_proof: The proof that the peer is off which no longer counts (see `off.find_power_loss`).
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
-        request: The latest call of the fence-peer handler.
+        request: The latest call of the fence-peer handler. That of a failed promotion is kept for the next start.
         peer_protected: The peer's DRBD configuration was protected when the peer last reported on it.
         peer_lacks_data: The peer was primary without a usable disk when it was last connected, and has not stopped the
             group since. It depends on this replica.
@@ -74,6 +74,11 @@ class Replica(Struct):
     @property
     def is_handler_waiting(self) -> bool:
         return self.request is not None and self.request.result is None
+
+    @property
+    def needs_handler_to_promote(self) -> bool:
+        """True if the replica is a current secondary, which DRBD promotes only after it has excluded the peer."""
+        return self.is_disconnected_and_current and not (self.state.primary or self.state.is_peer_excluded)
 
     def record_state(self, new: ReplicaState, off_proof: int, now_ns: int) -> None:
         """Record a state that was read from DRBD. `off_proof` is the current proof that the peer is off, or 0."""

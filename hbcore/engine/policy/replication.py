@@ -15,7 +15,7 @@ from typing import TypeGuard
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
-from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.groups.resource_state import Operation, ResourcePhase
 from hbcore.engine.membership import grace, off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication_rules as rules
@@ -258,16 +258,38 @@ def is_peer_booting(state: EngineState, group: Group, peer: PeerView, now_ns: in
 
 
 def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
-    """True if a handler waits for the peer to be fenced, and the peer has had its grace period.
+    """True if a handler or the next start waits for the peer to be fenced, and the peer has had its grace period.
 
     A primary need not own the group: a restarted daemon cannot probe the services while their I/O is suspended.
     """
-    waiting = [one for one in group.replicas if one.is_handler_waiting and (group.is_owner or one.reported.primary)]
+    waiting = [
+        one
+        for one in group.replicas
+        if (one.is_handler_waiting and (group.is_owner or one.reported.primary))
+        or _is_retry_pending(state, group, one, now_ns)
+    ]
     if not waiting or peer is not find_peer(state, group):
         return False
     return (peer.left or grace.has_grace_expired(state, peer, group, now_ns)) and any(
         rules.decide_exclusion(collect_inputs(state, group, replica, now_ns)) is ExclusionStep.FENCE
         for replica in waiting
+    )
+
+
+def _is_retry_pending(state: EngineState, group: Group, replica: Replica, now_ns: int) -> bool:
+    """True if the handler of a promotion was refused, and the next start will call it again with the peer still absent.
+
+    A start can time out before this node's turn to fence, or before the device has finished. If the cause for fencing
+    ended with it, every later start could fail in the same way.
+    """
+    return (
+        replica.request is not None
+        and replica.request.result is ExclusionResult.REFUSED
+        and replica.needs_handler_to_promote
+        and group.is_owner
+        and state.is_enabled(group.name)
+        and not state.is_standby(state.node_name)
+        and not find_peer(state, group).is_in_contact(now_ns)
     )
 
 
@@ -340,7 +362,8 @@ def _log_state_change(group: Group, replica: Replica, new: ReplicaState, node: s
 def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
     """Answer waiting handlers, and outdate the replicas that are missing writes. Call this in every step."""
     for group, replica in iter_replicas(state):
-        if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
+        is_expired = replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS
+        if is_expired and not _is_retry_pending(state, group, replica, now_ns):
             replica.request = None
         peer = find_peer(state, group)
         replica.record_fencing(_find_fence_attempt(state, peer.name), off.find_power_loss(state, peer, now_ns), now_ns)
@@ -367,6 +390,12 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
         return ""
     # DRBD needs no answer once it has reconnected, or once another call of the handler has succeeded.
     is_obsolete = inputs.replica.connected or inputs.replica.is_peer_excluded
+    # The driver refuses the handler of a promotion that has timed out. An answer would spend the proof on nobody.
+    is_obsolete |= replica.needs_handler_to_promote and any(
+        (entry.resource.drbd_resource, entry.operation, entry.state)
+        == (replica.name, Operation.START, ResourcePhase.FAILED)
+        for entry in group.lifecycle.resources
+    )
     step = ExclusionStep.REFUSE if is_obsolete else rules.decide_exclusion(inputs)
     is_manual = inputs.in_maintenance and not inputs.replica.primary
     if step is ExclusionStep.ASK_PEER and is_manual and now_ns - request.started_ns >= MANUAL_PROMOTION_WAIT_NS:

@@ -419,6 +419,37 @@ def test_fence_proves_nothing_if_drbd_connects_before_its_result_arrives() -> No
     assert sim.codes(1).count("fenced") == 2
 
 
+def time_out_promotion(fence_delay_s: int) -> ReplicatedSim:
+    """Return a pair whose survivor has lost the proof of its takeover, and has given up waiting for another one."""
+    config = replicated_config()
+    (group,) = config.groups
+    resources = tuple(replace(one, policy=replace(one.policy, start_ns=2 * SECOND)) for one in group.resources)
+    timing = replace(config.timing, fence_delay_ns=fence_delay_s * SECOND)
+    sim = boot_replicated(replace(config, groups=(replace(group, resources=resources),), timing=timing))
+    sim.lose(1)
+    sim.until(lambda: "taken-over" in sim.codes(2))
+    sim.node(2).kill_daemon()
+    sim.until(lambda: "start-failed" in sim.codes(2))
+    sim.world.log.clear()
+    return sim
+
+
+@pytest.mark.parametrize("fence_delay_s", [5, 10, pytest.param(30, marks=slow)])
+def test_peer_is_fenced_once_for_the_next_start_if_a_promotion_times_out_before_the_turn(fence_delay_s: int) -> None:
+    sim = time_out_promotion(fence_delay_s)
+    sim.until(lambda: "fenced" in sim.codes(2), 4 * fence_delay_s)
+    sim.world.log.clear()
+    sim.until(lambda: sim.writers() == [2], 90)
+    assert not {"fenced", "start-failed"} & set(sim.codes(2))
+
+
+def test_peer_is_not_fenced_for_a_failed_promotion_once_the_group_is_stopped() -> None:
+    sim = time_out_promotion(5)
+    assert sim.node(2).run_command("group-stop", group=GROUP) == ""
+    sim.run(25)
+    assert "fenced" not in sim.codes(2)
+
+
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_storage_fence_does_not_prove_that_the_replica_is_off(witness: bool) -> None:
