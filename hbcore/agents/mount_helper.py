@@ -215,9 +215,10 @@ def _make_slave(mount: Mount, process: str = _OWN_PROCESS) -> bool:
         return False
     try:
         name = f"{process}/fd/{fd}"
-        if is_found := _read_mount_id(name, process=process) == mount.id:
-            _call_libc("mount", None, name.encode(), None, _MS_RSLAVE, None)
-        return is_found
+        if _read_mount_id(name, process=process) != mount.id:
+            return False
+        _call_libc("mount", None, name.encode(), None, _MS_RSLAVE, None)
+        return True
     finally:
         os.close(fd)
 
