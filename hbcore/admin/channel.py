@@ -23,6 +23,7 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.paths import get_config_dir, get_runtime_dir
 
 PROGRESS_INTERVAL_S = 0.1  # how often the log of a local job is read until it ends
@@ -52,6 +53,8 @@ class AdminChannel(Protocol):
 
 # Opens a channel over SSH to [USER@]HOST[:PORT]. An operation on several hosts takes one, and runs in the client.
 ChannelFactory = Callable[[str], contextlib.AbstractContextManager[AdminChannel]]
+# The same for a host that must belong to a cluster; see `member_of` in `connect`.
+PeerChannelFactory = Callable[[str, ClusterStatus | None], contextlib.AbstractContextManager[AdminChannel]]
 
 
 class LocalChannel:
@@ -113,8 +116,14 @@ class RemoteChannel:
     """
 
     def __init__(
-        self, target: ConnectionTarget, config_dir: str, local_only: bool, host_key_prompt: HostKeyPrompt | None
+        self,
+        target: ConnectionTarget,
+        config_dir: str,
+        local_only: bool,
+        host_key_prompt: HostKeyPrompt | None,
+        member_of: ClusterStatus | None = None,
     ) -> None:
+        self._unverified_for = member_of
         self._target = target
         self._host_key_prompt = host_key_prompt
         self._config_dir = config_dir
@@ -158,8 +167,15 @@ class RemoteChannel:
                 return client
         await self._connection.aclose()
         self._client = await self._connection.enter_async_context(
-            connect(self._target, tool="hbctl", host_key_prompt=self._host_key_prompt, direct=True)
+            connect(
+                self._target,
+                tool="hbctl",
+                host_key_prompt=self._host_key_prompt,
+                direct=True,
+                member_of=self._unverified_for,
+            )
         )
+        self._unverified_for = None  # by the next connection, the command may have restarted every daemon
         return self._client
 
 
@@ -191,6 +207,7 @@ def open_channel(
     host_key_prompt: HostKeyPrompt | None = None,
     command: str = "",
     is_unattended: bool = False,
+    member_of: ClusterStatus | None = None,
 ) -> Iterator[AdminChannel]:
     """Yield a channel to a host. An SSH target, like this host, needs no running daemon.
 
@@ -201,6 +218,7 @@ def open_channel(
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
         command: An hbctl command that the host's backend must have, if any.
         is_unattended: See `LocalChannel`.
+        member_of: As in `connect`.
 
     Raises:
         ControlError: The connection failed or was refused.
@@ -211,7 +229,7 @@ def open_channel(
             require_command(command, context.engine)
         yield LocalChannel(context, is_unattended=is_unattended)
         return
-    with contextlib.closing(RemoteChannel(target, config_dir or "", local_only, host_key_prompt)) as channel:
+    with contextlib.closing(RemoteChannel(target, config_dir or "", local_only, host_key_prompt, member_of)) as channel:
         client = channel.open()
         if not config_dir:  # a directory holds the files of hbcored, whatever manages the host
             client.require_command(command)

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 from msgspec import Struct
 
-from hbcore.admin.channel import AdminChannel, ChannelFactory
+from hbcore.admin.channel import AdminChannel, PeerChannelFactory
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.api.client.target import parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import DescribeNode, NodeDescription
 from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.model.config import ClusterConfig
 
 
@@ -43,7 +44,7 @@ class ClusterNodes(Struct, frozen=True):
 def open_nodes(
     stack: ExitStack,
     first: AdminChannel,
-    open_host: ChannelFactory,
+    open_host: PeerChannelFactory,
     hosts: Sequence[str] = (),
     describe: Callable[[AdminChannel], NodeDescription] = lambda channel: channel.query(DescribeNode()),
     *,
@@ -74,12 +75,10 @@ def open_nodes(
     ssh_hosts = {own.node: first_host} if first_host else {}
 
     def add_node(host: str, expected: Sequence[str]) -> None:
-        channel = stack.enter_context(open_host(host))
+        channel = stack.enter_context(open_host(host, own.status))
         description = describe(channel)
         if description.nodes and own.node not in description.nodes:  # a removed node keeps the old list
             raise ControlError("nodes-not-listed", peer=description.node, node=own.node)
-        if own.status and description.status and own.status.is_namesake(description.status):
-            raise ControlError("nodes-namesake", host=host, node=description.node)
         if description.node not in expected or description.cluster != own.cluster:
             raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
         if description.node not in channels:
@@ -101,6 +100,13 @@ def open_nodes(
         errors,
         dict(sorted(ssh_hosts.items())),
     )
+
+
+def find_status(channel: AdminChannel) -> ClusterStatus | None:
+    """Return the status with which to open channels to a host's peers; None if its hbcored does not answer."""
+    with suppress(ControlError):
+        return channel.query(DescribeNode()).status
+    return None
 
 
 def require_identity(config: ClusterConfig, host: str, node: str) -> None:

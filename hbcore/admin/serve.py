@@ -19,7 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.admin import dispatch
+from hbcore.admin import dispatch, local_daemon
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.jobs import start_job
 from hbcore.api.errors import ControlError
@@ -92,6 +92,8 @@ def _handle_call(call: RpcRequest, role: Role) -> Any:
                 return _build_hello(lower_role(role, params.role))
             case EmptyPayload() if call.method == "ping":
                 return params
+            case EmptyPayload() if call.method == "status":  # tells the client which cluster it has reached
+                return local_daemon.get_status()
             case JobParams():
                 return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
             case RequestParams():

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from hbcore.admin.channel import AdminChannel
     from hbcore.api.client.connection import ApiClient
     from hbcore.api.client.target import ConnectionTarget
+    from hbcore.api.schema.status import ClusterStatus
     from hbcore.cli.help_page import HelpPage
 
 T = TypeVar("T")
@@ -171,11 +172,12 @@ class Invocation:
             raise KeyboardInterrupt from None
 
     def open_channel(
-        self, host: str | None = None, *, is_unattended: bool = False
+        self, host: str | None = None, member_of: ClusterStatus | None = None, *, is_unattended: bool = False
     ) -> AbstractContextManager[AdminChannel]:
         """Open a channel for administrative requests to the target, or over SSH to `host` if it is given.
 
-        A `host` that names no user is reached as the user in --host. See `LocalChannel` for `is_unattended`.
+        A `host` that names no user is reached as the user in --host. See `connect` for `member_of`, and
+        `LocalChannel` for `is_unattended`.
         """
         from hbcore.admin.channel import open_channel
         from hbcore.cli.prompts import get_host_key_prompt
@@ -188,6 +190,7 @@ class Invocation:
             local_only=self.local,
             command="" if host else self.command,
             is_unattended=is_unattended,
+            member_of=member_of,
             host_key_prompt=get_host_key_prompt(),
         )
 

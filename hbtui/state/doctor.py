@@ -68,7 +68,8 @@ async def examine_cluster(model: AppModel, on_examined: Callable[[str], object])
                 client = first_client if node.name == displayed.node else await _await_client(model, node)
                 if client is None:
                     route = _find_ssh_route(model, node)
-                    client = await stack.enter_async_context(connect(route, tool=TOOL_NAME, direct=True))
+                    opening = connect(route, tool=TOOL_NAME, direct=True, member_of=displayed.status)
+                    client = await stack.enter_async_context(opening)
                 return await examine_node(_NodeQuerier(client))
             finally:
                 on_examined(node.name)

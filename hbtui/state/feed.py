@@ -160,10 +160,16 @@ class StatusFeed:
         await _close_sessions(self._sessions.values(), self._tasks.values())
 
     def find_ssh_route(self, node: str) -> ConnectionTarget | None:
-        """Return how to log in to a node: as its session does if that uses SSH, and otherwise by its name."""
+        """Return how to log in to a node: as its session does if that uses SSH, and otherwise by its name.
+
+        Raises:
+            ControlError: Its session has found that the name leads to another cluster.
+        """
         sources = self._model.store.sources
         for target, session in self._sessions.items():
             if sources[target].node == node and not session.target.is_local:
+                if sources[target].error_code == "nodes-namesake":
+                    raise ControlError("nodes-namesake", host=session.target, node=node)
                 return session.target
         entry = next(iter(self._sessions))
         status = self._nodes.get(node)

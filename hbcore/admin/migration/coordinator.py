@@ -10,7 +10,7 @@ from contextlib import ExitStack
 
 from msgspec.structs import replace
 
-from hbcore.admin.channel import AdminChannel, ChannelFactory
+from hbcore.admin.channel import AdminChannel, PeerChannelFactory
 from hbcore.admin.cluster_nodes import ClusterNodes, open_nodes, require_applied, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.admin.migration import sequence
@@ -32,7 +32,7 @@ COMMAND = f"hbctl {BeginMigration.COMMAND}"
 StepCallback = Callable[[MigrationStep, str, Message], object]  # the step that is about to run, its node and its text
 
 
-def open_cluster(stack: ExitStack, first: AdminChannel, open_host: ChannelFactory) -> ClusterNodes:
+def open_cluster(stack: ExitStack, first: AdminChannel, open_host: PeerChannelFactory) -> ClusterNodes:
     """Like `open_nodes`, for a cluster whose nodes may belong to either backend."""
     return open_nodes(stack, first, open_host, describe=lambda channel: channel.query(InspectMigration()).description)
 

@@ -546,6 +546,7 @@ async def connect(
     host_key_prompt: HostKeyPrompt | None = None,
     may_log_in: bool | None = None,
     direct: bool = False,
+    member_of: ClusterStatus | None = None,
 ) -> AsyncIterator[ApiClient]:
     """Connect to a node, yield the client, and close it on exit.
 
@@ -557,7 +558,9 @@ async def connect(
         may_log_in: Whether ssh may ask for a password or passphrase, if there is a terminal. By default, it may if
             there is a `host_key_prompt`, because a user is then waiting for this connection.
         direct: Unless the target is a socket, talk to hbctl there instead of the daemon. It serves only administrative
-            requests, with the privileges of the user who logged in.
+            requests and the status, with the privileges of the user who logged in.
+        member_of: A recent status of the cluster to which the node must belong. Pass it for every node but the one
+            that the user has connected to, because a name or a private address may lead to another site.
 
     Raises:
         ControlError: The target is invalid, or the connection failed or was refused.
@@ -583,12 +586,35 @@ async def connect(
             if not (isinstance(transport, UnixSocketTransport) and should_reconnect(transport.path, error, started_at)):
                 raise
         else:
+            if member_of is not None and not resolved.is_local:  # the tunnel authenticates the nodes by itself
+                await _require_member(client, member_of, direct=direct)
             yield client
             return
         finally:
             client.close()
             await transport.wait_closed()
         await asyncio.sleep(RETRY_INTERVAL_S)
+
+
+async def _require_member(client: ApiClient, cluster: ClusterStatus, *, direct: bool) -> None:
+    """Raise ControlError if the client has reached a node of the same name outside the cluster."""
+    other = await (_find_daemon_status(client) if direct else client.get_status())
+    if other is not None and cluster.is_namesake(other):
+        raise ControlError("nodes-namesake", host=client.target_name, node=other.node)
+
+
+async def _find_daemon_status(client: ApiClient) -> ClusterStatus | None:
+    """Ask hbctl for the status of its host; None if no daemon answers, because such a node must remain repairable."""
+    try:
+        return await client.get_status()
+    except ControlError as error:
+        if error.code != "no-such-method":
+            return None
+    from hbcore.api.requests.host import DescribeNode
+
+    with contextlib.suppress(ControlError):
+        return (await client.query(DescribeNode())).status  # 1.0.0, during a rolling upgrade
+    return None
 
 
 async def query_node(

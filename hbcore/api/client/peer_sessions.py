@@ -104,12 +104,6 @@ def _is_address(text: str) -> bool:
     return True
 
 
-async def require_member(client: ApiClient, route: ConnectionTarget, status: ClusterStatus) -> None:
-    """Raise ControlError if an SSH route has led to a node of the same name outside the cluster of `status`."""
-    if not route.is_local and not status.is_pacemaker and status.is_namesake(other := await client.get_status()):
-        raise ControlError("nodes-namesake", host=route, node=other.node)
-
-
 class PeerSession(ClientSession):
     """A session that tries several routes to a node, and verifies that it has reached that node.
 
@@ -179,9 +173,11 @@ class PeerSession(ClientSession):
                             role=self._role,
                             host_key_prompt=self._host_key_prompt,
                             may_log_in=self._may_log_in,
+                            # A route that has worked is trusted, because the last status may predate a restart.
+                            member_of=None if route == self._last_route else self._get_cluster(),
                         )
                     )
-                    await self._verify(client, route)
+                    self._verify(client, route)
                 except ControlError as error:
                     errors.append(self._explain_error(error, route))
                     if error.code in MANUAL_RETRY_CODES:
@@ -205,7 +201,7 @@ class PeerSession(ClientSession):
             return ControlError("tunnel-no-socket", node=self._node, path=route)
         return error
 
-    async def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
+    def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
         hello = client.hello
         if self._node not in ("", hello.node):
             raise ControlError("tui-another-node", target=route, node=hello.node)
@@ -213,8 +209,6 @@ class PeerSession(ClientSession):
             return
         if status.cluster not in ("", hello.cluster):
             raise ControlError("tui-another-node", target=route, node=f"{hello.node}, {hello.cluster}")
-        if route != self._last_route:
-            await require_member(client, route, status)
 
     def _select_error(self, errors: Sequence[ControlError], routes: Sequence[ConnectionTarget]) -> ControlError:
         """Return the most informative error of an attempt. It also determines whether there is another attempt."""

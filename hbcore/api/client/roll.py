@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.roll_progress import RollProgress, describe_turn, describe_work, summarize_roll
 from hbcore.api.client.changes import apply_and_follow, build_apply_params, generate_job_id
 from hbcore.api.client.connection import ApiClient, connect
-from hbcore.api.client.peer_sessions import list_ssh_routes, require_member, resolve_node_target
+from hbcore.api.client.peer_sessions import list_ssh_routes, resolve_node_target
 from hbcore.api.client.session import MANUAL_RETRY_CODES
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
@@ -104,10 +104,8 @@ class _NodeLink:
             for route in self._routes:
                 try:
                     self._client = await self._stack.enter_async_context(
-                        self._open_route(route, may_log_in=self._may_log_in)
+                        self._open_route(route, may_log_in=self._may_log_in, member_of=self._unverified_for)
                     )
-                    if self._unverified_for is not None:
-                        await require_member(self._client, route, self._unverified_for)
                 except ControlError as error:
                     await self.close()
                     if error.code.startswith("host-key-"):

@@ -793,10 +793,17 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
 
         A node's name may resolve to another site, where even the cluster's name is the same. The daemons there have
         other incarnations. One in common suffices, because a node may have restarted between the two statuses.
+        Pacemaker has no incarnations, so the cluster's name and the addresses in corosync.conf must do.
         """
+        if not any(node.name == other.node and node.contact == "two-way" for node in self.nodes):
+            return False
+        if self.is_pacemaker:
+            own, theirs = ({address for node in one.nodes for address in node.addresses} for one in (self, other))
+            is_elsewhere = bool(own and theirs) and own.isdisjoint(theirs)
+            # During a migration, hbcored may still answer there. A Pacemaker that is down reports no name.
+            return other.is_pacemaker and (is_elsewhere or other.cluster not in ("", self.cluster))
         runs = {(node.name, node.incarnation) for node in self.nodes if node.incarnation}
-        is_heard = any(node.name == other.node and node.contact == "two-way" for node in self.nodes)
-        return is_heard and bool(runs) and runs.isdisjoint((node.name, node.incarnation) for node in other.nodes)
+        return bool(runs) and runs.isdisjoint((node.name, node.incarnation) for node in other.nodes)
 
     @property
     def display_names(self) -> dict[str, str]:

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from hbcore.admin.cluster_nodes import require_identity
+from hbcore.admin.cluster_nodes import find_status, require_identity
 from hbcore.admin.provision import copy as selection
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import HostFiles, ReadHostFiles
 from hbcore.api.requests.provision import SurveyHost
-from hbcore.cli.changes import format_findings, format_preview, run_query
+from hbcore.api.schema.status import ClusterStatus
+from hbcore.cli.changes import format_findings, format_preview
 from hbcore.cli.command import Invocation, argument, command, config_option, confirmation_options, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.config.load import CONFIG_FILES, parse_draft
@@ -29,16 +30,16 @@ HEARTBEAT_FILES = ("ha.cf", "authkeys")  # heartbeat's ha_propagate did not copy
 @confirmation_options
 @config_option
 def copy(invocation: Invocation, nodes: tuple[str, ...], all_files: bool) -> int:
-    source = run_query(invocation, ReadHostFiles())
+    with invocation.open_channel() as channel:
+        source, status = channel.query(ReadHostFiles()), find_status(channel)
+    names = CONFIG_FILES if all_files else HEARTBEAT_FILES
     selection.check_source(source)
     hosts = {host: invocation.parse_host(host) for host in nodes or selection.list_peers(source)}
     results: dict[str, dict[str, Any]] = {}
     for host, target in hosts.items():
         results[host] = {"changed": False}
         try:
-            _copy_to(
-                invocation, source, CONFIG_FILES if all_files else HEARTBEAT_FILES, host, target.host, results[host]
-            )
+            _copy_to(invocation, source, status, names, host, target.host, results[host])
         except ControlError as error:
             results[host]["error"] = error.message
             if not invocation.json:
@@ -52,10 +53,16 @@ def copy(invocation: Invocation, nodes: tuple[str, ...], all_files: bool) -> int
 
 
 def _copy_to(
-    invocation: Invocation, source: HostFiles, names: Sequence[str], host: str, ssh_host: str, report: dict[str, Any]
+    invocation: Invocation,
+    source: HostFiles,
+    status: ClusterStatus | None,
+    names: Sequence[str],
+    host: str,
+    ssh_host: str,
+    report: dict[str, Any],
 ) -> None:
     """Preview the copy on one host and apply it, recording the outcome in `report`. Raises ControlError on failure."""
-    with invocation.open_channel(host) as channel:
+    with invocation.open_channel(host, status) as channel:
         survey = channel.query(SurveyHost())
         node = survey.node
         if survey.is_pacemaker:  # the source uses hbcored, so Pacemaker may only have been installed there by accident

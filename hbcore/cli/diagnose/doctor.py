@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from typing import Any
 
 from hbcore.admin.channel import ThreadedChannel
+from hbcore.admin.cluster_nodes import find_status
 from hbcore.api.doctor import examine
 from hbcore.api.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError
@@ -29,9 +30,10 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
         if peer:
             invocation.parse_host(peer)  # a malformed name is a usage error, not a finding
         peers: dict[str, examine.ExaminedNode | ControlError] = {}
+        status = None if peer is None else find_status(channel)
         for host in [] if peer is None else [peer] if peer else _list_peers(first.facts):
             try:  # one at a time, because a login may ask for a password
-                channel = stack.enter_context(invocation.open_channel(host))
+                channel = stack.enter_context(invocation.open_channel(host, status))
                 peers[host] = asyncio.run(examine.examine_node(ThreadedChannel(channel)))
             except ControlError as error:
                 peers[host] = error

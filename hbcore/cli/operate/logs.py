@@ -108,7 +108,7 @@ class _Reader:
         group = status.find_group(self._group)
         members = [item for item in group.resources if item.name in selection.resources] if group else []
         self._resources = {*selection.resources, *(get_log_name(group, item) for item in members if group)}
-        ask_node = partial(_fetch_remote_journal, invocation)
+        ask_node = partial(_fetch_remote_journal, invocation, status)
         self._follower = JournalFollower(self._group, self._resources, ask_node, with_checks=selection.with_checks)
 
     async def fetch(
@@ -186,12 +186,12 @@ async def _follow(invocation: Invocation, client: ApiClient, reader: _Reader, re
             await asyncio.sleep(FOLLOW_INTERVAL_S)
 
 
-async def _fetch_remote_journal(invocation: Invocation, params: JournalParams) -> JournalExcerpt:
+async def _fetch_remote_journal(invocation: Invocation, status: ClusterStatus, params: JournalParams) -> JournalExcerpt:
     target = invocation.target
     if target is None or target.is_local:
         raise ControlError("journal-other-node", node=params.node)
     route = resolve_node_target(params.node, target)
-    async with connect(route, tool=invocation.tool, host_key_prompt=get_host_key_prompt()) as client:
+    async with connect(route, tool=invocation.tool, host_key_prompt=get_host_key_prompt(), member_of=status) as client:
         return await client.get_journal(params)
 
 

@@ -167,7 +167,12 @@ def test_witness_cannot_take_the_name_of_a_server(tmp_path: Path, first: str, ho
         entry = impostor if first == "node2" else channels[first]
         plan_rotation(
             open_nodes(
-                stack, entry, lambda host: nullcontext(channels.get(host, impostor)), hosts, describe, first_host=first
+                stack,
+                entry,
+                lambda host, status: nullcontext(channels.get(host, impostor)),
+                hosts,
+                describe,
+                first_host=first,
             )
         )
     assert error.value.code == "propagate-unnamed-server"

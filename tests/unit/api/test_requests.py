@@ -72,7 +72,7 @@ class CommandStoppedError(Exception):
 class StoppingInvocation(Invocation):
     """An invocation that is its own channel, and ends the command at its first call."""
 
-    def open_channel(self, host: str | None = None, *, is_unattended: bool = False) -> Any:
+    def open_channel(self, host: str | None = None, member_of: object = None, *, is_unattended: bool = False) -> Any:
         if host:
             raise CommandStoppedError(None)
         return contextlib.nullcontext(self)
