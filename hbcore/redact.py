@@ -22,6 +22,8 @@ _SECRET_WORD = f"pass|pwd|secret|token|community|access_key|api_?key|{BMC_KEY}" 
 _SECRET_NAME = re.compile(_SECRET_WORD, re.IGNORECASE)
 # Names that contain such a word, but whose value is a switch, a number or the location of a secret.
 _HARMLESS_NAME = re.compile(r"passive|bypass|pass_?thr|(file|path|dir|script|timeout)$", re.IGNORECASE)
+# Names that may hold a secret, but as often hold something else, such as a path or a method.
+_AMBIGUOUS_NAME = re.compile(r"(?:key|auth|credentials?)$", re.IGNORECASE)
 _URL_PASSWORD = re.compile(r"(://[^/\s:@]*:)([^/\s@]+)@")
 # What follows the name of a secret's file in an error message, as in "ipmi.secret: Permission denied" (strerror(3)).
 _FILE_ERRORS = "no such file|permission denied|operation not permitted|(?:is|not) a directory|input/output error"
@@ -163,6 +165,11 @@ def redact_by_context(text: str) -> str:
 def is_secret_name(name: str) -> bool:
     """True if the name of a parameter or option suggests that its value is a password or another secret."""
     return _SECRET_NAME.search(name) is not None and _HARMLESS_NAME.search(name) is None
+
+
+def may_be_secret_name(name: str) -> bool:
+    """Like `is_secret_name`, but also true for an ambiguous name. Use it where a false alarm is harmless."""
+    return is_secret_name(name) or _AMBIGUOUS_NAME.search(name) is not None
 
 
 def find_secrets(arguments: Iterable[str]) -> list[str]:

@@ -11,9 +11,8 @@ from xml.etree import ElementTree
 
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.cib.attributes import SECRET_PLACEHOLDER
-from hbcore.redact import MASK, SecretValues, find_secrets, is_secret_name, redact_secrets
+from hbcore.redact import MASK, SecretValues, find_secrets, may_be_secret_name, redact_secrets
 
-_OTHER_SECRET_NAME = re.compile(r"(?:key|auth|credentials?)$", re.IGNORECASE)  # here, too much masking is harmless
 # What a diagnosis needs of addresses, file systems and fence devices.
 _PUBLIC_PARAMETER = re.compile(r"ip|ipaddr|cidr_netmask|nic|port|plug|devices?|directory|fstype|drbd_resource|pcmk_\w+")
 _COROSYNC_SECRET = re.compile(r"^([ \t]*(?:key|[\w.]*(?:pass|secret)\w*)[ \t]*:[ \t]*)\S.*", re.MULTILINE)
@@ -39,7 +38,7 @@ class ReportMasker:
         for element in cib.iterfind(".//*[@value]"):
             name, value = element.get("name", ""), element.get("value", "")
             self._secrets.add(*find_secrets([value]))
-            is_secret = is_secret_name(name) or _OTHER_SECRET_NAME.search(name) is not None
+            is_secret = may_be_secret_name(name)
             if (is_secret or element in alert_parts or element in parameters) and value not in ("", SECRET_PLACEHOLDER):
                 self._secrets.add(*([value] if is_secret or "://" in value else []))
                 element.set("value", MASK)

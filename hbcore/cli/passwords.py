@@ -1,7 +1,7 @@
 """Prompt for passwords so that they stay off the command line, where every local user can read them.
 
 `password=-` in a resource specification is a placeholder. It is replaced with the answer to a prompt or, without a
-terminal, with a line from standard input.
+terminal, with a line from standard input. For an ordinary parameter, such as a log file, `-` is a value like any other.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES
 from hbcore.file_text import decode_text, encode_text
 from hbcore.messages import format_message
-from hbcore.redact import MASK, is_secret_name, split_parameters
+from hbcore.redact import MASK, is_secret_name, may_be_secret_name, split_parameters
 
 _READ_LIMIT = MAX_TEXT_BYTES + len("\ufeff\r\n".encode())  # the source may have no end, like /dev/zero
 _PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
@@ -56,6 +56,7 @@ def parse_params(words: Sequence[str]) -> dict[str, bytes]:
 def fill_parameter(name: str, value: str) -> str:
     """Return the value of one parameter, asking for it if it is a secret's placeholder. Raises as above."""
     if not is_secret_name(name) or value in ("", MASK):
+        _refuse_false_placeholder(name, value)
         return value
     if value != "-":
         raise ControlError("password-in-arguments", name=name)
@@ -66,11 +67,21 @@ def fill_parameter(name: str, value: str) -> str:
 
 def _replace_placeholder(match: re.Match[str]) -> str:
     if not is_secret_name(match[1]):
+        _refuse_false_placeholder(match[1], "-")
         return match[0]
     password = read_password(match[1])
     if not password or "::" in password:
         raise ControlError("password-unusable", name=match[1])
     return f"{match[1]}={password}"
+
+
+def _refuse_false_placeholder(name: str, value: str) -> None:
+    """Refuse `-` for a parameter that is not stored as a secret, but whose user probably expects a prompt.
+
+    The agent would get a dash for its key. A prompt would be worse, because the answer would be shown in the status.
+    """
+    if value == "-" and may_be_secret_name(name.removesuffix("_file")):
+        raise ControlError("password-not-secret", name=name)
 
 
 def read_secret_file(path: Path) -> bytes:

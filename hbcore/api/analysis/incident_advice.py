@@ -124,6 +124,10 @@ class Adviser:
         if get_nested_code(text) in _UNCOMMITTED_EDITS:  # their remedies presume that the edit would be accepted
             obstacles = (item.problem.coded for item in self._findings if item.code == "alarm-config-needs-operator")
             text = next(obstacles, text)
+        is_edit = get_nested_code(text) == "alarm-config-needs-operator"
+        # This edit only lacks consent. `hbctl config apply` would meet any other obstacle too.
+        if is_edit and get_nested_code(get_argument(text, "reason")) == "edits-stop-exclusive":
+            return omit_refused(self._status, coded("step-preview-edit", node=get_argument(text, "node")))
         return omit_refused(self._status, find_remedy(text))
 
     def _is_refused(self, advice: NextAction) -> bool:

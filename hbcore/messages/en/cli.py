@@ -241,6 +241,8 @@ MESSAGES: dict[str, str] = {
     "group-bad-secret": "A password must be one line of printable text, of at most {limit} bytes.",
     "password-in-arguments": "Other users can see the value of {name} in this command line. Write {name}=- instead, "
     "and hbctl will prompt for it or read it from standard input.",
+    "password-not-secret": "hbctl does not prompt for {name}, because that parameter is not stored as a secret. Write "
+    "its value instead of -. If that is confidential, use a parameter of the agent that names a private file.",
     "secret-too-long": "{name}: the secret is longer than {max} bytes.",
     "password-unusable": "The value of {name} is empty, or contains ::, which would start another parameter. To "
     "use such a value, run `hbctl resource edit RESOURCE {name}=-`.",

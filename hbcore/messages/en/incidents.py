@@ -208,6 +208,8 @@ MESSAGES: dict[str, str] = {
     "step-end-maintenance": "When the work is done, end the maintenance",
     "step-end-node-maintenance": "When the work on {node} is done, end its maintenance",
     "step-ask-peer": "Run `hbctl status` on {node} for the details",
+    "step-preview-edit": "Preview the edit with `hbctl config apply` on {node}, or revert it there with `hbctl config "
+    "discard`",
     "step-diagnose": "Fix the cause that the details name. To learn more, run `{command}`",
     "step-wait": "Wait a moment. If it lasts, read the events",
     "step-with-command": "{step}: `{command}`",

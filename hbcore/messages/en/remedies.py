@@ -123,8 +123,8 @@ MESSAGES: dict[str, str] = {
     "remedy-pcmk-why-maintenance": "When the work is done, end the maintenance with `hbctl maintenance off`",
     "remedy-alarm-members-edited": "Revert the edit with `hbctl config discard` on {node}",
     "remedy-config-sync-failed": "Correct that error on {node}, which then tries again by itself",
-    "remedy-alarm-config-needs-operator": "Preview the edit with `hbctl config apply` on {node}, or revert it there "
-    "with `hbctl config discard`",
+    "remedy-alarm-config-needs-operator": "Resolve what blocks the edit, and then run `hbctl config apply` on {node}. "
+    "Or revert the edit there with `hbctl config discard`",
     "remedy-why-config-differs": "Wait until all nodes have loaded the change. If that lasts, compare `hbctl config "
     "history` on the nodes",
     # Failover. With Pacemaker, {repair} is one of the messages "pcmk-repair-..." or another step.

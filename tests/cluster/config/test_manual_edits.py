@@ -103,6 +103,21 @@ def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> Non
 
 
 @pytest.mark.slow
+def test_status_advises_the_commands_that_apply_a_refused_edit() -> None:
+    with start_pair() as c:
+        assert c.hbctl("node1", "maintenance", "on", "--yes").code == 0
+        edit(c, "node1", "new")
+        until(lambda: "alarm-config-needs-operator" in list_alarms(c, "node1"), 30)
+        advice = " ".join(c.hbctl("node1", "status").out.split())
+        assert "hbctl maintenance off" in advice and "Preview the edit" not in advice
+        assert refuse(c, "node1", "config apply") == "group-in-maintenance"
+        assert c.hbctl("node1", "maintenance", "off", "--yes").code == 0
+        until(lambda: "Preview the edit" in " ".join(c.hbctl("node1", "status").out.split()), 30)
+        run(c, "node1", "config apply")
+        assert list_running(c) == ["node1 new"]
+
+
+@pytest.mark.slow
 def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> None:
     with start_pair() as c:
         edit(c, "node1", "old", f"node2 {SECOND}/24 {THIRD}/24 db::web\n")

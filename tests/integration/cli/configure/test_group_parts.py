@@ -77,6 +77,26 @@ def test_group_commands_can_be_repeated(place: Path) -> None:
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource add web named tsig_key=-",
+        "resource add web named::credentials=-::port=53",
+        "group edit web --add named::auth=-",
+        "fence add node1 fence_wti ip=a password_file=-",
+    ],
+)
+def test_dash_that_was_meant_as_a_prompt_is_not_stored(place: Path, line: str) -> None:
+    code, answer = hbctl(place, f"{line} --yes", "hunter22\n")
+    assert (code, answer["error"]["code"]) == (1, "password-not-secret")
+    assert read_files(place) == (BASE["haresources"], YAML)
+
+
+def test_dash_is_a_value_of_an_ordinary_parameter(place: Path) -> None:
+    change(place, "resource add web named::log=- output=-")
+    assert load_group(place, 0).resources[-1].args == ("log=-", "output=-")
+
+
 @pytest.mark.system
 def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> None:
     value = "-p 5433 # a::b=c\n'd'"

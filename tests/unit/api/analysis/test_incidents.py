@@ -654,13 +654,17 @@ def test_every_remedy_of_an_incident_reaches_its_alert() -> None:
     assert [body.count(find_remedy(alarm.coded)) for alarm in alarms] == [1, 1]
 
 
-def test_refused_edit_gets_only_the_advice_to_preview_or_revert_it() -> None:
+@pytest.mark.parametrize(
+    ("obstacle", "advice"),
+    [("change-drops-home", "remedy-alarm-config-needs-operator"), ("edits-stop-exclusive", "step-preview-edit")],
+)
+def test_preview_of_an_edit_is_advised_only_if_it_would_be_accepted(obstacle: str, advice: str) -> None:
     codes = "alarm-config-edited", "alarm-config-needs-operator"
-    reason = coded("change-drops-home", group="db", node="node1")
+    reason = coded(obstacle, group="db", node="node1")
     alarms = [make_alarm(code, coded(code, node="node1", version=1, reason=reason), 1.0, "node1") for code in codes]
     (incident,) = check_incidents(replace(healthy_status(), alarms=alarms))
     steps = [incident.action.text, *incident.further_steps]
-    assert [step.code for step in steps if step.code.startswith("remedy")] == ["remedy-alarm-config-needs-operator"]
+    assert [step.code for step in steps if step.code.startswith(("remedy", "step"))] == [advice]
 
 
 def test_title_names_a_lost_group_as_well_as_its_stopped_dependent() -> None:
