@@ -17,6 +17,7 @@ from hbcore.admin.export.corosync import NodeAddresses
 from hbcore.admin.export.operators import check_operators
 from hbcore.admin.export.source import ExportSource
 from hbcore.agents.lookup import AgentPaths
+from hbcore.config.refusals import enforce_refusals
 from hbcore.model.config import SECOND, Problem, has_errors
 from hbcore.pacemaker.cib.attributes import RENAMED_PROPERTIES, RENAMING_FEATURE_SET
 
@@ -26,6 +27,15 @@ AUTHKEY_BYTES = 256  # as from corosync-keygen
 MIN_DC_DEADTIME_NS = 20 * SECOND  # Pacemaker's default
 _UNUSED_DIRECTIVES = ("logfile", "debugfile", "logfacility")
 _UNUSED_TIMERS = ("keepalive", "warntime", "deadping", "stop_allowance")
+# These refusals end with hbcored. Pacemaker would inherit any other, and raise no alarm about it.
+_HBCORED_REFUSALS = (
+    "agent-needs-attributes",
+    "key-crc-network",
+    "key-guessable",
+    "log-on-share",
+    "node-name-no-room",
+    "unit-order-cycle",
+)
 
 
 class ExportedFile(Struct, frozen=True):
@@ -105,6 +115,7 @@ def export_pacemaker(
     _add_properties(conversion, fencing.add_devices(conversion), known_properties)
     _report_node_settings(conversion)
     conversion.problems += check_operators()
+    conversion.problems += enforce_refusals(item for item in source.refusals if item.code not in _HBCORED_REFUSALS)
     problems = tuple(sorted(conversion.problems, key=lambda p: (p.location.file, p.location.line)))
     if has_errors(problems):
         return PacemakerExport(problems)

@@ -8,14 +8,16 @@ from pathlib import Path
 import yaml
 from msgspec import Struct
 
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.load_config import load_valid_config, read_committed_files
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import read_config_file
 from hbcore.config.parsers import haresources
+from hbcore.config.refusals import select_refusals
 from hbcore.config.syntax.lines import ProblemReport, iter_lines
 from hbcore.config.syntax.yaml_tree import compose_yaml, get_line
 from hbcore.file_text import decode_text
-from hbcore.model.config import ClusterConfig, GroupDef, Resource, SourceLocation
+from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource, SourceLocation
 
 HA_CF, HARESOURCES, HBCORE_YAML = FILE_NAMES
 
@@ -27,6 +29,7 @@ class ExportSource(Struct, frozen=True):
         directive_lines: The line of each directive in ha.cf; the last one if it is repeated.
         resource_lines: The line of each resource in haresources, by the names of its group and itself.
         key_lines: The line of each key in hbcore.yaml, by its path.
+        refusals: The settings that only an earlier release accepted; see `hbcore.config.refusals`.
     """
 
     config: ClusterConfig
@@ -34,6 +37,7 @@ class ExportSource(Struct, frozen=True):
     directive_lines: Mapping[str, int]
     resource_lines: Mapping[tuple[str, str], int]
     key_lines: Mapping[tuple[str, ...], int]
+    refusals: tuple[Problem, ...]
 
     def locate_directive(self, name: str) -> SourceLocation:
         return SourceLocation(HA_CF, self.directive_lines.get(name, 0))
@@ -64,7 +68,8 @@ def load_source(path: Path) -> ExportSource:
     config, _, _ = load_valid_config(path, "export")
     directory = (path.parent if path.is_file() else path).absolute()
     texts = {name: read_config_file(directory, name, []) or "" for name in FILE_NAMES}
-    for name, data in read_committed_files(directory).items():
+    committed = read_committed_files(directory)
+    for name, data in committed.items():
         texts[name] = decode_text(data)
     ha_text, resources_text, yaml_text = (texts[name] for name in FILE_NAMES)
     return ExportSource(
@@ -77,6 +82,7 @@ def load_source(path: Path) -> ExportSource:
             for resource, line in zip(group.resources, group.resource_lines, strict=True)
         },
         dict(_iter_key_lines(compose_yaml(yaml_text, ProblemReport(HBCORE_YAML)), ())),
+        select_refusals(run_preflight(directory, committed=committed).problems),
     )
 
 

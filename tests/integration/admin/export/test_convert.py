@@ -13,6 +13,7 @@ import pytest
 from hbcore.admin.export import operators
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import PacemakerExport
+from hbcore.admin.export.source import load_source
 from hbcore.admin.migration import cib as migration
 from hbcore.agents.exit_status import AgentClass, classify_status
 from hbcore.agents.systemd import SystemdDriver
@@ -64,13 +65,13 @@ def read_pairs(parent: Element, path: str) -> dict[str, str]:
         (f"{VIP} ipvsadm::rules", FENCING, "haresources:1 export-no-agent"),
         (f"{VIP} systemd:app.target", FENCING, "haresources:1 export-no-agent"),
         (
-            f"{VIP} httpd",
-            options("resources: {httpd: {params: {password_file: secrets/none}}}"),
+            f"{VIP} ocf:heartbeat:named",
+            options("resources: {named: {params: {password_file: secrets/none}}}"),
             "haresources:1 export-secret-unusable",
         ),
         (
-            f"{VIP} httpd",
-            options(f"resources: {{httpd: {{params: {{password: {'x' * 255}}}}}}}"),
+            f"{VIP} ocf:heartbeat:named",
+            options(f"resources: {{named: {{params: {{password: {'x' * 255}}}}}}}"),
             "haresources:1 export-secret-value",
         ),
         (f"{VIP} httpd", options(r'resources: {httpd: {params: {mode: "\a"}}}'), "haresources:1 export-value"),
@@ -202,6 +203,35 @@ def test_operator_who_would_become_an_admin_is_refused(
     assert export(write_cluster(tmp_path, VIP)).is_refused == is_refused
 
 
+@pytest.mark.parametrize("is_committed", [False, True])
+@pytest.mark.parametrize(
+    ("resources", "code"),
+    [
+        ("Filesystem:://nas/share::/srv/data::cifs::ro,password=hunter22", "secret-in-mount-options"),
+        ("Filesystem::/dev/drbd0::/srv/data::ext4", "drbd-not-promoted"),
+        ("httpd Filesystem::/dev/sdb1::/srv/data::ext4", "mount-after-service"),
+    ],
+)
+def test_setting_that_only_an_earlier_release_accepted_is_not_handed_to_pacemaker(
+    resources: str, code: str, is_committed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config_dir = write_cluster(tmp_path, f"{VIP} {resources}", FENCING)
+    if is_committed:
+        committed = {"haresources": (config_dir / "haresources").read_bytes()}
+        (config_dir / "haresources").write_text(f"{VIP}\n")  # a correction counts only once it is applied
+        for module in ("load_config", "export.source"):
+            monkeypatch.setattr(f"hbcore.admin.{module}.read_committed_files", lambda directory: committed)
+    result = export(config_dir)
+    assert result.is_refused and list_problems(result, Severity.ERROR) == [f"haresources:1 {code}"]
+
+
+def test_refused_key_of_hbcored_does_not_prevent_an_export(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, VIP)
+    (config_dir / "authkeys").write_text("auth 1\n1 crc\n")
+    assert [problem.code for problem in load_source(config_dir).refusals] == ["key-crc-network"]
+    assert not export(config_dir).is_refused
+
+
 def test_witness_without_fence_device_becomes_a_quorum_device(tmp_path: Path) -> None:
     result = export(write_cluster(tmp_path, VIP, FENCING + "witness: [node3]", nodes=3), trusts_witnesses=False)
     conf = result.files["corosync.conf"].text
@@ -235,7 +265,7 @@ def test_renamed_properties_have_the_names_that_the_installed_release_lists(tmp_
 
 def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) -> None:
     groups = (
-        f"{VIP} ocf:heartbeat:anything::binfile=a Filesystem::/dev/sdb::/a Filesystem::/dev/sdc::/b",
+        f"{VIP} Filesystem::/dev/sdb::/a Filesystem::/dev/sdc::/b ocf:heartbeat:anything::binfile=a",
         "node2 10.0.0.101/24 ocf:heartbeat:anything::binfile=b",  # its instance name is its ID
         "node2 10.0.0.104/24 ocf:heartbeat:3proxy",  # an ID cannot begin with a digit
         "node2 10.0.0.102/24 missing",
