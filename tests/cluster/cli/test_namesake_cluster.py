@@ -130,7 +130,8 @@ async def test_tui_neither_examines_a_namesake_nor_opens_a_shell_there(
 
 @pytest.mark.needs("pacemakerd", "crm_mon", "corosync")
 def test_logs_of_another_pacemaker_cluster_are_not_shown(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    boot = "from hbcore.lab import pacemaker as p; p.COROSYNC_TEMPLATE = p.COROSYNC_TEMPLATE.replace('demo', {!r}); p.main()"
+    rename = "lab.COROSYNC_TEMPLATE = lab.COROSYNC_TEMPLATE.replace('demo', {!r})"
+    boot = f"from hbcore.lab import pacemaker as lab; {rename}; lab.main()"
     own_command, other_command = ((sys.executable, "-c", boot.format(name)) for name in ("shop", "mail"))
     with start_site(own_command) as own, start_site(other_command) as other:
         assert own.run("node1", "cibadmin", "--create", "-o", "resources", "--xml-text", UNMANAGED_UNIT).code == 0
