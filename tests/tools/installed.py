@@ -533,8 +533,12 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
     pair[0].shut_down()
     pair[0].boot()
     assert pair[0].run("systemctl is-active db", check=False) == "inactive\n"
-    pair[0].run("systemctl start srv.mount && systemctl start db")
-    report("after the removal and a reboot, the database starts only with its file system")
+    start = "systemctl start srv.mount && systemctl start db"
+    assert pair[0].execute(start).returncode and pair[0].execute("mountpoint /srv").returncode
+    drop_in = "/etc/systemd/system/srv.mount.d/zz-assert-mounts.conf"
+    assert drop_in in output
+    pair[0].run(f"rm {drop_in} && systemctl daemon-reload && {start}")
+    report("after the removal and a reboot, the database starts only once its mount has been allowed")
 
 
 def main() -> None:
