@@ -17,7 +17,7 @@ GROUP = "node1 10.0.0.100/24 httpd"
 SECRETS = """fencing:
   node1: {agent: fence_ipmilan, ip: 10.9.0.1, password_file: secrets/key}
   node2: {agent: fence_ipmilan, ip: 10.9.0.2, password_file: secrets/key}
-groups: {10.0.0.100: {resources: {httpd: {params: {token_file: secrets/key}}}}}"""
+groups: {10.0.0.100: {resources: {httpd: {secrets: {TOKEN: secrets/key}}}}}"""
 
 
 def run(config_dir: Path, output: Path, *options: str) -> int:
@@ -27,16 +27,16 @@ def run(config_dir: Path, output: Path, *options: str) -> int:
 def test_secrets_are_only_in_private_files_in_the_format_of_cibsecret(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    mount = "Filesystem:://nas/www::/srv::cifs::user=web,password=hunter22"
+    agent = "ocf:heartbeat:Dummy::options=user=web,password=hunter22"
     output = tmp_path / "out"
-    assert run(write_cluster(tmp_path, f"{GROUP} {mount}", SECRETS), output) == 0
+    assert run(write_cluster(tmp_path, f"{GROUP} {agent}", SECRETS), output) == 0
     public = capsys.readouterr().out + (output / "cib.xml").read_text() + (output / "corosync.conf").read_text()
     assert PASSWORD not in public and "hunter22" not in public
     assert public.count('value="lrm://"') == 4
     for name, value in (
         ("fence-node2/password", PASSWORD),
-        ("httpd/arg1", f"token={PASSWORD}"),
-        ("Filesystem/options", "user=web,password=hunter22"),
+        ("httpd/env1", f"TOKEN={PASSWORD}"),
+        ("Dummy/options", "user=web,password=hunter22"),
     ):
         assert (output / "secrets" / name).read_text() == f"{value}\n"
         digest = hashlib.md5(value.encode(), usedforsecurity=False).hexdigest()
