@@ -15,7 +15,7 @@ from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import off
+from hbcore.engine.membership import grace, off
 from hbcore.engine.policy import eligibility, exclusion, home, maintenance, protection_gaps, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
@@ -108,6 +108,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         config_version=state.config.version,
         proposal=state.config_sync.proposal,
         departures=off.encode_departures(state),
+        deaf_node=grace.encode_deaf_node(state, now_ns),
     )
     return PublishReport(report, ping_targets=tuple(snapshot.ping_target for snapshot in snapshots))
 

@@ -56,6 +56,7 @@ def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
     A heartbeat needs 15 bytes per echo, 18 bytes per group, `NodeReport.departures`, and at most 251 further bytes.
+    With three or more nodes, the remainder always has room for the one byte of `NodeReport.deaf_node`.
     """
     departures_bytes = 1 if nodes <= 7 else 5  # msgpack fits seven bits into one byte
     return min(MAX_GROUPS, (MAX_BYTES - 251 - departures_bytes - 15 * (nodes - 1)) // GROUP_BYTES)
@@ -264,6 +265,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
     fence_delay_ms: int = DEFAULT_FENCE_DELAY_NS // MS  # the sender's `Timing.fence_delay_ns`, 0..2**32-1
     departures: int = 0  # bit N: the last that the sender heard of node number N was a clean shutdown
+    deaf_node: int = 0  # a node that the sender hears, but that does not hear it; numbered like a vote, 0 for none
 
     @property
     def macs(self) -> tuple[bytes, ...]:

@@ -95,7 +95,7 @@ def test_addition_is_compatible_only_if_both_builds_can_ignore_it(subject: str, 
 
 
 def test_report_with_an_unknown_field_at_its_end_is_read() -> None:
-    heartbeat = replace(HEARTBEAT, report=replace(HEARTBEAT.report, overrides=()))
+    heartbeat = replace(HEARTBEAT, report=replace(HEARTBEAT.report, overrides=(), deaf_node=1))
     *head, report = msgspec.msgpack.decode(next(udp_payload.encode_candidates(heartbeat)))
     extended = msgspec.msgpack.encode([*msgspec.msgpack.decode(report), "from the future"])
     assert udp_payload.decode(msgspec.msgpack.encode([*head, extended]), heartbeat.header.cluster) == heartbeat

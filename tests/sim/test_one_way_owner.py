@@ -1,4 +1,4 @@
-"""A firewall cuts off the owner of a non-exclusive group in one direction, and a process crashes before the release."""
+"""A firewall cuts off the owner of a group in one direction, and a process or node restarts before the release."""
 
 from __future__ import annotations
 
@@ -8,7 +8,14 @@ from msgspec.structs import replace
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import SLOW_TIMING, build_cluster, with_ping_node, with_short_waits, with_takeover_delay
+from tests.support.sim.configs import (
+    SLOW_TIMING,
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_short_waits,
+    with_takeover_delay,
+)
 from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.invariants.majority import MajorityChecker
 
@@ -92,3 +99,26 @@ def test_mute_owner_keeps_the_group_if_its_returned_peer_enters_standby() -> Non
     world.run(30)
 
     assert world.active_nodes(group.name) == [owner.index]
+
+
+@pytest.mark.parametrize("hears_witness", [False, True])
+def test_rebooted_server_fences_a_deaf_owner_only_if_that_has_lost_the_witness(hears_witness: bool) -> None:
+    config = replace(build_cluster(3, witnesses=1, exclusive_groups=1), timing=SLOW_TIMING)
+    world = SimWorld(with_short_waits(with_fence_devices(config)), MajorityChecker())
+    (group,) = world.config.groups
+    owner, standby, witness = world.machines
+    for machine in world.machines:
+        machine.boot()
+    world.run(6)
+    assert is_serving(owner, group)
+
+    unheard = [standby] if hears_witness else [standby, witness]
+    world.network.heartbeats_cut |= {("eth0", machine.index, owner.index) for machine in unheard}
+    standby.power_off()
+    world.run(1)
+    standby.boot()
+    world.run(40)
+
+    assert world.active_nodes(group.name) == [owner.index if hears_witness else standby.index]
+    assert world.checker.counts["powered off by fencing"] == (0 if hears_witness else 1)
+    assert world.checker.violations == []

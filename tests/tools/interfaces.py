@@ -74,7 +74,8 @@ def list_commands() -> Iterator[Names]:
             names = [f"arg{arguments.index(param) + 1}"] if param in arguments else [*param.opts, *param.secondary_opts]
             choices = param.type.choices if isinstance(param.type, click.Choice) else ()
             yield f"hbctl {path}", [*names, *(f"{names[0]}={choice}" for choice in choices)]
-    yield "exit codes", (f"{name}={value}" for name, value in vars(output).items() if name.startswith("EXIT_"))
+    numbers = {name: value for name, value in vars(output).items() if isinstance(value, int)}
+    yield "exit codes", (f"{name}={value}" for name, value in numbers.items() if name.startswith("EXIT_"))
     yield "exit codes of health", (f"{name}={getattr(health, name)}" for name in health.STATE_NAMES)
     for code, exit_code in output.EXIT_CODES.items():
         yield f"errors with exit code {exit_code}", [code]

@@ -64,11 +64,23 @@ def _majority_lacks_contact(state: EngineState, peer: PeerView, in_contact: list
     is_heard = peer.state(now_ns) is PeerState.ONE_WAY and peer.silent_ns(now_ns) < deadtime_ns
     lacking = sum(
         other.echo_age_ns(index) >= deadtime_ns
+        or other.report.deaf_node == index + 1
         or (is_heard and peer.echo_age_ns(state.encode_vote(other.name) - 1) >= deadtime_ns)
         for other in in_contact
         if other.last_header is not None
     )
     return 1 + lacking >= state.majority
+
+
+def encode_deaf_node(state: EngineState, now_ns: int) -> int:
+    """Return this node's `NodeReport.deaf_node`.
+
+    A voter that has booted since that node stopped receiving cannot complete a handshake with it, and so learns nothing
+    from its heartbeats. From this node's echoes alone, it would conclude that the rest of the majority has contact.
+    """
+    peers = state.peers.values() if state.uses_majority else ()
+    deaf = (peer for peer in peers if peer.is_persistently_one_way(now_ns) and not peer.is_in_contact(now_ns))
+    return next((state.encode_vote(peer.name) for peer in deaf), 0)
 
 
 def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:

@@ -88,6 +88,7 @@ class _ReportPayload(msgspec.Struct, array_like=True, frozen=True, gc=False):
     alarm_flags: Annotated[int, Meta(ge=0, le=MAX_ALARM_FLAGS)]
     config_version: Annotated[bytes, Meta(max_length=12)]  # `pack_config_version`
     departures: Uint32
+    deaf_node: Annotated[int, Meta(ge=0, le=MAX_NODES)] = 0
 
 
 _pack = msgspec.msgpack.Encoder().encode
@@ -168,23 +169,24 @@ def _encode_echo(echo: Echo) -> bytes:
 @lru_cache(REPORT_CACHE_SIZE)
 def _encode_report(report: NodeReport, overrides: tuple[WireOverride, ...]) -> bytes:
     version_bits, digests = fields.pack_config_version(report)
-    return _pack(
-        _ReportPayload(
-            mode=report.mode,
-            config_digest=report.config_digest,
-            overrides_digest=report.overrides_digest,
-            release=sanitize_text(report.release, MAX_RELEASE_CHARS),
-            deadtime_ms=clamp(report.deadtime_ms, U32),
-            grace_ms=clamp(report.grace_ms, U32),
-            fence_delay_ms=clamp(report.fence_delay_ms, U32),
-            groups=b"".join(map(_encode_group, report.groups)),
-            interfaces=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
-            overrides=overrides,
-            alarm_flags=report.alarm_flags,
-            config_version=version_bits.to_bytes(4, "big") + digests,
-            departures=report.departures,
-        )
+    payload = _ReportPayload(
+        mode=report.mode,
+        config_digest=report.config_digest,
+        overrides_digest=report.overrides_digest,
+        release=sanitize_text(report.release, MAX_RELEASE_CHARS),
+        deadtime_ms=clamp(report.deadtime_ms, U32),
+        grace_ms=clamp(report.grace_ms, U32),
+        fence_delay_ms=clamp(report.fence_delay_ms, U32),
+        groups=b"".join(map(_encode_group, report.groups)),
+        interfaces=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
+        overrides=overrides,
+        alarm_flags=report.alarm_flags,
+        config_version=version_bits.to_bytes(4, "big") + digests,
+        departures=report.departures,
+        deaf_node=report.deaf_node,
     )
+    # The largest heartbeat of a pair has no room for the last field, and never needs it.
+    return _pack(payload if report.deaf_node else msgspec.structs.astuple(payload)[:-1])
 
 
 def _encode_group(report: GroupReport) -> bytes:
@@ -215,5 +217,6 @@ def _decode_report(data: bytes) -> NodeReport:
         config_version=config_version,
         proposal=proposal,
         departures=wire.departures,
+        deaf_node=wire.deaf_node,
         is_handing_over=fields.is_handing_over(version_bits),
     )

@@ -104,16 +104,24 @@ def test_unchanged_report_decodes_to_the_same_object() -> None:
     assert round_trip(SAMPLE_HEARTBEAT).report is first.report, "the cache survives other reports"
 
 
-@pytest.mark.parametrize("nodes", [3, 5, 7, 8, 32])
+@pytest.mark.parametrize("nodes", range(3, 33))
 def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
     heartbeat, count = largest_heartbeat(), max_groups(nodes)
     heartbeat = replace(
         heartbeat,
         header=replace(heartbeat.header, echoes=heartbeat.header.echoes * (nodes - 1)),
-        report=replace(heartbeat.report, groups=heartbeat.report.groups[:count], departures=2**nodes - 1),
+        report=replace(
+            heartbeat.report, groups=heartbeat.report.groups[:count], departures=2**nodes - 1, deaf_node=nodes
+        ),
         ping_ages_ms=heartbeat.ping_ages_ms[:count],
     )
     assert len(encode(heartbeat, KEYS[3])) <= MAX_BYTES
+
+
+def test_deaf_node_is_sent_only_if_there_is_one() -> None:
+    heartbeat = replace(SAMPLE_HEARTBEAT, report=replace(SAMPLE_HEARTBEAT.report, deaf_node=32))
+    assert receive(encode(heartbeat, SHA1)) == heartbeat
+    assert len(encode(heartbeat, SHA1)) == len(encode(SAMPLE_HEARTBEAT, SHA1)) + 1
 
 
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
