@@ -53,6 +53,11 @@ SEEDS = {
     "a dependent neither starts nor stops on any of three servers": ("lasting", 2368484),
     "only the witness still votes for an owner that has left": ("degraded", 1145958),
     "a stopped group is passed toward a rival whose failback is damped": ("limited", 381941),
+    "the standby reboots while a witness hears a deaf home": ("lasting", 2391664),
+    "one of three servers reboots while the home is deaf": ("lasting", 2400968),
+    "edited files replace three diverged versions": ("limited", 381925),
+    "short promotions miss their turn to fence": ("replication", 228698),
+    "both nodes leave majority mode at the same time": ("membership", 77452),
 }
 
 

@@ -136,9 +136,8 @@ class MembershipRollout:
         if attempts % MAX_RELOAD_ATTEMPTS == MAX_RELOAD_ATTEMPTS - 1 and removed_stopped:
             self.world.checker.count("stopped and started")
             machine.request_shutdown()
-        if not config.uses_majority and not any(
-            node.config.uses_majority for node in machine.peers if node.name in config.nodes
-        ):
+        others = (node for node in machine.peers if node.name in config.nodes and not self.is_in_two_node_mode(node))
+        if not config.uses_majority and not any(node.config.uses_majority for node in others):
             self.world.network.heal()  # without votes or a ping node, a partition is protection gap H3
         if machine.pulse is None and not machine.restart_pending:
             machine.config = config  # it reads the configuration when it starts
