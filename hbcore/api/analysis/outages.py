@@ -147,6 +147,7 @@ class OutageStep(Struct, frozen=True):
         title: With hbcored, the group's display name at that time.
         identity: With hbcored, the group's `id`, if the event has it.
         is_confirmation: For "fenced", an operator has confirmed that the node is off.
+        is_pacemakers: For "lost", Pacemaker has reported it.
     """
 
     at: float
@@ -162,6 +163,7 @@ class OutageStep(Struct, frozen=True):
     title: str = ""
     identity: str = ""
     is_confirmation: bool = False
+    is_pacemakers: bool = False
 
 
 class Outage(Struct, frozen=True, kw_only=True):
@@ -456,7 +458,7 @@ class _Replay:
             code = event.code
             if code in _NODE_EVENTS:
                 step = OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
-                step = replace(step, is_confirmation=code == "asked-fence")
+                step = replace(step, is_confirmation=code == "asked-fence", is_pacemakers=code == "pcmk-peer-lost")
                 yield replace(step, silence_s=get_seconds(event)) if step.kind == "lost" else step
             elif _is_ignored_failure(event):
                 continue
@@ -476,6 +478,9 @@ class _Replay:
                 yield from _convert_operation(event, str(group))
 
     def add(self, step: OutageStep) -> None:
+        if step.is_pacemakers or step.kind.startswith("resource-"):
+            # A migration ends hbcored on one node after another. The others report each as lost, and never as back.
+            self._losses = {key: loss for key, loss in self._losses.items() if loss.step.is_pacemakers}
         loss = self._losses.get((step.node, step.peer))
         if step.reason == "not-leader-here" and self._is_switchover_requested(step):
             step = replace(step, reason="switchover")

@@ -303,6 +303,23 @@ def test_pacemaker_move_lasts_until_the_last_start_has_finished() -> None:
     assert find_outages(events, status(200.0, "started", "node2", kind="group", resources=[])) == [outage]
 
 
+@pytest.mark.parametrize(
+    ("first", "expected"),
+    [
+        (operation(50.0, "node1", "stop", "apache2"), ("move", 50.0, 55.0, False)),
+        (event(50.0, "node2", "pcmk-peer-lost", "node1"), ("node-lost", 50.0, 55.0, True)),
+    ],
+)
+def test_end_of_hbcored_in_a_migration_explains_no_later_outage(first: ClusterEvent, expected: object) -> None:
+    events = [
+        STARTED,
+        event(20.0, "node2", "peer-lost", "node1", seconds=DEADTIME_S),
+        first,
+        operation(51.0, "node2", "start", "apache2", seconds=4),
+    ]
+    assert summarize(events, status(100.0, "started", "node2", kind="group")) == [expected]
+
+
 def test_pacemaker_fencing_precedes_a_start_in_the_same_second() -> None:
     events = [
         operation(10.0, "node1", "start", "apache2"),
