@@ -58,6 +58,7 @@ SEEDS = {
     "edited files replace three diverged versions": ("limited", 381925),
     "short promotions miss their turn to fence": ("replication", 228698),
     "both nodes leave majority mode at the same time": ("membership", 77452),
+    "a stray copy is found during a maintenance": ("lasting", 2401890),
 }
 
 

@@ -412,6 +412,8 @@ class Adviser:
         remedies = filter(None, map(self._find_remedy, reports))
         text = coded(f"step-{cause.step}", **args) if cause.step else next(remedies, "")
         if not text:  # the problem itself is among the details, and is no advice
+            if self._status.find_refusal(command):  # that is why the remedy is missing
+                action, command = None, ""
             command = command or _choose_diagnostic_command(cause, group)
             text = coded("step-diagnose", command=command)
         return NextAction(
