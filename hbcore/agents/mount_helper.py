@@ -45,7 +45,7 @@ _PROPAGATION = re.compile(r"r?(shared|slave|private|unbindable)")
 Mount = namedtuple("Mount", "id parent device root directory options peers master fstype source")
 Lineage = tuple[Mount, ...]  # a mount, followed by its parent and further ancestors
 _OWN_PROCESS = "/proc/self"
-_VISITOR = "thread-self"  # the same for a thread in `_enter_namespaces`, where /proc may be anything
+_VISITOR = "thread-self"  # relative to our /proc, since that of a namespace in `_enter_namespaces` may be anything
 
 
 class MountError(Exception):
@@ -119,7 +119,8 @@ def stop(directory: str) -> None:
     limit_s = FAST_STOP_S if _get_parameter("fast_stop").lower() in _TRUE else float("inf")
     delay_s = float(_get_parameter("signal_delay", "1"))
     busy_since_s = None
-    while mounts := _prepare_next_unmounts(directory):
+    binds: set[tuple[str, ...]] = set()
+    while mounts := _prepare_next_unmounts(directory, binds):
         busy = _unmount_copies(mounts)
         if any([_unmount(mount) for mount in mounts if mount not in busy]):  # noqa: C419 - each one is tried
             busy_since_s = None  # the users of the next mount have not been asked to exit yet
@@ -163,10 +164,11 @@ def _has_source(mount: Mount) -> bool:
     return is_share and mount.source.rstrip("/") == source.rstrip("/")
 
 
-def _prepare_next_unmounts(directory: str) -> dict[Mount, Lineage]:
+def _prepare_next_unmounts(directory: str, binds: set[tuple[str, ...]]) -> dict[Mount, Lineage]:
     """Return the mounts that must go next: those below the directory, its bind mounts, and finally its own.
 
     Each has its lineage up to the first shared ancestor if `_unmount_copies` must remove its copies, and otherwise ().
+    `binds` collects the bind mounts across calls, because they cannot be recognized once the disk's mount is a slave.
     """
     table = _read_mounts()
     own = _find_own_mounts(directory, table)
@@ -178,7 +180,8 @@ def _prepare_next_unmounts(directory: str) -> dict[Mount, Lineage]:
     if top.peers and not _is_bind() and top.source.startswith("/dev/") and _has_source(top):
         # A bind mount joins the peer group of its source, and a separate mount of the device does not
         # (mount_namespaces(7)). The former would keep the disk from being released, and the latter is not ours.
-        doomed |= {mount.id: mount for mount in table if mount.peers == top.peers}
+        binds |= {(mount.id, mount.device, mount.directory) for mount in table if mount.peers == top.peers}
+    doomed |= {mount.id: mount for mount in table if (mount.id, mount.device, mount.directory) in binds}
     while children := {mount.id: mount for mount in table if mount.parent in doomed and mount.id not in doomed}:
         doomed |= children
     # An unmount propagates to the peers of its parent. If one of them stays, as the source of an `rbind` does, the

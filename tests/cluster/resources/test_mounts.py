@@ -218,6 +218,20 @@ def test_stop_leaves_the_originals_of_an_rbind_below_the_disk_and_releases_it_ev
     os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
 
 
+@pytest.mark.parametrize("option", ["--bind", "--rbind"])
+def test_stop_releases_a_disk_that_has_a_bind_mount_and_a_repeated_one_below_it(host: Host, option: str) -> None:
+    disk, source = host.add_disk(), host.root / "srv"
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(source))
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(source / "a"))
+    host.require("start", disk, host.data)
+    run("mount", "--mkdir", "--bind", str(host.data), str(host.root / "export"))
+    for _ in range(2):
+        run("mount", "--mkdir", option, str(source), str(host.data / "srv"))
+    host.require("stop", disk, host.data)
+    assert {"srv", "srv/a"} == set(host.list_mounts())
+    os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+
+
 def test_stop_ends_the_users_of_an_rbind_but_not_those_of_its_originals(host: Host) -> None:
     disk, source = host.add_disk(), _mount_host_tree(host)
     originals = host.list_mounts()
