@@ -80,7 +80,7 @@ def _refuse_false_placeholder(name: str, value: str) -> None:
 
     The agent would get a dash for its key. A prompt would be worse, because the answer would be shown in the status.
     """
-    if value == "-" and may_be_secret_name(name.removesuffix("_file")):
+    if value == "-" and may_be_secret_name(re.sub(r"(?i)_?(file|path)$", "", name)):
         raise ControlError("password-not-secret", name=name)
 
 

@@ -84,6 +84,8 @@ def test_group_commands_can_be_repeated(place: Path) -> None:
         "resource add web named::credentials=-::port=53",
         "group edit web --add named::auth=-",
         "fence add node1 fence_wti ip=a password_file=-",
+        "resource add web named keyfile=-",
+        "resource add web named TOKEN_PATH=-",
     ],
 )
 def test_dash_that_was_meant_as_a_prompt_is_not_stored(place: Path, line: str) -> None:
