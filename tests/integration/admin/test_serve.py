@@ -90,7 +90,7 @@ async def test_daemon_client_chooses_neither_directory_nor_author(tmp_path_facto
 
 def test_direct_server_survives_invalid_calls_but_not_an_overlong_one() -> None:
     calls: list[Call] = [
-        ("status", {}),
+        ("events", {}),
         ("job", {"job_id": "../../etc/passwd"}),
         ("job", JOB),
         ("draft", {"request": {"type": "no-such-thing"}}),
