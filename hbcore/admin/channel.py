@@ -53,7 +53,7 @@ class AdminChannel(Protocol):
 
 # Opens a channel over SSH to [USER@]HOST[:PORT]. An operation on several hosts takes one, and runs in the client.
 ChannelFactory = Callable[[str], contextlib.AbstractContextManager[AdminChannel]]
-# The same for a host that must belong to a cluster; see `member_of` in `connect`.
+# Like `ChannelFactory`, but also verifies that the host belongs to the given cluster (see `member_of` in `connect`).
 PeerChannelFactory = Callable[[str, ClusterStatus | None], contextlib.AbstractContextManager[AdminChannel]]
 
 

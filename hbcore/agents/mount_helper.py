@@ -211,7 +211,7 @@ def _trace_to_shared(mount: Mount, mounts: Mapping[str, Mount]) -> Lineage:
 
 
 def _make_slave(mount: Mount, process: str = _OWN_PROCESS) -> bool:
-    """Keep unmounts anywhere below a mount from propagating. Return False if its directory does not lead to it."""
+    """Make a mount and its submounts slaves, which propagate no unmounts. Return False if it is hidden or replaced."""
     try:
         fd = os.open(mount.directory, os.O_PATH)
     except OSError:

@@ -604,7 +604,7 @@ async def _require_member(client: ApiClient, cluster: ClusterStatus, *, direct: 
 
 
 async def _find_daemon_status(client: ApiClient) -> ClusterStatus | None:
-    """Ask hbctl for the status of its host; None if no daemon answers, because such a node must remain repairable."""
+    """Return the remote daemon's status, or None if none answers. Repair commands must work without a daemon."""
     try:
         return await client.get_status()
     except ControlError as error:

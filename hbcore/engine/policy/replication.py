@@ -279,8 +279,8 @@ def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int)
 def _is_retry_pending(state: EngineState, group: Group, replica: Replica, now_ns: int) -> bool:
     """True if the handler of a promotion was refused, and the next start will call it again with the peer still absent.
 
-    A start can time out before this node's turn to fence, or before the device has finished. If the cause for fencing
-    ended with it, every later start could fail in the same way.
+    A start can time out before this node's turn to fence, or while fencing is in progress. The request must outlive
+    that start, or every later start could time out in the same way.
     """
     return (
         replica.request is not None
@@ -390,7 +390,7 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
         return ""
     # DRBD needs no answer once it has reconnected, or once another call of the handler has succeeded.
     is_obsolete = inputs.replica.connected or inputs.replica.is_peer_excluded
-    # The driver refuses the handler of a promotion that has timed out. An answer would spend the proof on nobody.
+    # The driver refuses the handler of a promotion that has timed out. The proof is kept for the next start.
     is_obsolete |= replica.needs_handler_to_promote and any(
         (entry.resource.drbd_resource, entry.operation, entry.state)
         == (replica.name, Operation.START, ResourcePhase.FAILED)

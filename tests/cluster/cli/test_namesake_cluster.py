@@ -55,7 +55,7 @@ def sites() -> Iterator[tuple[Cluster, Cluster]]:
 
 
 def route_names(place: SshNode, monkeypatch: pytest.MonkeyPatch, first: Cluster, second: Cluster) -> None:
-    """Let SSH lead to node1 of one cluster, and to node2 of the same or another."""
+    """Route SSH connections for node1 to the cluster `first`, and those for node2 to `second`."""
     for number, c in enumerate((first, second), 1):
         pid = c.pids(f"node{number}", "all")[0]
         script = f'#!/bin/sh\nexec nsenter -t {pid} -m -n -u -p -i -r -w {HBCTL} "$@"\n'
