@@ -61,10 +61,10 @@ groups:
     exclusive: false
     checks: [a]
     resources:
-      db: {{monitor_interval: 30, params: {{password_file: secrets/db}}}}
+      db: {{monitor_interval: 30, secrets: {{PASSWORD: secrets/db}}}}
 """,
     "secrets/db": "CANARY\n",
-    "resource.d/db": "#!/bin/sh\n",
+    "resource.d/db": '#!/bin/sh\ncase "$2" in status) exit 3 ;; esac\n',
 }
 # These use SSH, or run for a long time by design.
 SKIPPED_COMMANDS = ("stdio", "cluster setup", "drbd fence-peer")
