@@ -59,6 +59,7 @@ SEEDS = {
     "short promotions miss their turn to fence": ("replication", 228698),
     "both nodes leave majority mode at the same time": ("membership", 77452),
     "a stray copy is found during a maintenance": ("lasting", 2401890),
+    "a started group is passed toward a rival whose failback is damped": ("lasting", 2401992),
 }
 
 

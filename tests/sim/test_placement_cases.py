@@ -59,6 +59,18 @@ def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exc
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
+def test_started_group_is_not_passed_to_the_node_of_its_rival(nodes: int) -> None:
+    case, rival, group = _damp_failback_of_rival(nodes, exclusive=False, shares_preference=True)
+    first, second = case.world.config.resource_nodes
+    case.settle()
+    case.execute(Command(CommandVerb.STOP, group=group.name), case.world.machines[0])
+    logged = len(case.world.log)
+    case.execute(Command(CommandVerb.START, group=group.name), case.world.machines[0])
+    assert "handed-over" not in [entry.code for entry in case.world.log[logged:]]
+    assert case.locate() == {rival.name: second, group.name: first}
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
 def test_group_does_not_fail_back_while_its_rival_restarts_there(nodes: int) -> None:
     case, rival, _ = _damp_failback_of_rival(nodes, exclusive=False)
     case.settle()
@@ -74,13 +86,15 @@ def test_group_does_not_fail_back_while_its_rival_restarts_there(nodes: int) -> 
     assert case.locate() == locations
 
 
-def _damp_failback_of_rival(nodes: int, exclusive: bool) -> tuple[PlacementCase, GroupDef, GroupDef]:
+def _damp_failback_of_rival(
+    nodes: int, exclusive: bool, shares_preference: bool = False
+) -> tuple[PlacementCase, GroupDef, GroupDef]:
     """Only the owner knows that the rival's failback is damped, so each server takes the other for the target."""
     config = build_cluster(nodes, 2, nodes - 2)
     first, second = config.resource_nodes
     rival, group = (replace(item, exclusive=exclusive, failback=True) for item in config.groups)
     rival = replace(rival, prefer=(first, second))
-    group = replace(group, prefer=(second, first), prefers_apart=(rival.name,))
+    group = replace(group, prefer=rival.prefer if shares_preference else (second, first), prefers_apart=(rival.name,))
     case = PlacementCase(0, replace(config, groups=(rival, group)))
     owner = case.world.machines[1]
     case.execute(Command(CommandVerb.STANDBY, first), owner)

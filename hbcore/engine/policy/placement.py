@@ -202,7 +202,7 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
         reason = Blocker.APART
     else:  # a local blocker will say why it has to leave
         return Placement(state.node_name, "")
-    is_joining_rival = reason == "failback" and _is_occupied(state, group, target, now_ns)
+    is_joining_rival = reason != "pinned" and _is_occupied(state, group, target, now_ns)
     if is_joining_rival and not _is_occupied(state, group, state.node_name, now_ns):
         return Placement(state.node_name, Blocker.APART, target)  # only the rival's owner knows whether it will leave
     if group.phase is GroupPhase.IDLE and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
