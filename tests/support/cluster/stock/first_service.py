@@ -1,4 +1,4 @@
-"""A new user's first cluster: Debian's package of a service that hbtui does not know, and the README's command."""
+"""A new user's first cluster: Debian's package of a service, and the README's command."""
 
 from __future__ import annotations
 
@@ -51,10 +51,11 @@ class FirstService(NamedTuple):
     name: str
     is_answering: Callable[[Network], bool]
     configure: str = ""
+    has_profile: bool = False  # otherwise the setup asks whether it may run twice
 
 
 FIRST_SERVICES = (
-    FirstService("caddy", is_page_served),
+    FirstService("caddy", is_page_served, has_profile=True),
     FirstService("dnsmasq", is_name_resolved),
     FirstService("unbound", is_name_resolved, OPEN_UNBOUND),
 )
@@ -80,7 +81,8 @@ def measure_failover(network: Network, tree: Path, package: Path, service: First
         node.run(f"apt-get install -q -y {service.name}", internet=True)  # Unbound needs what it recommends
         node.run(f"{service.configure}\nsystemctl restart {service.name}")
     options = read_readme_options(service.name)
-    admin.answer_questions(["cluster", "setup", *(f"root@{node.name}" for node in nodes), *options], ["y", "y"])
+    answers = ["y"] if service.has_profile else ["y", "y"]
+    admin.answer_questions(["cluster", "setup", *(f"root@{node.name}" for node in nodes), *options], answers)
     until(lambda: service.is_answering(network), WAIT_S)
     until(lambda: all(node.execute("hbctl health").returncode == 0 for node in nodes), WAIT_S, 1)
     (owner,) = (node for node in nodes if f" {VIP}/" in node.run("ip -o address"))
