@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from hbcore.api.schema.actions import Action
+from hbcore.api.schema.actions import NOT_JOINED, Action
 from hbcore.engine.engine import Engine
 from hbcore.engine.membership.peer import ONE_WAY_ALARM_NS
 from hbcore.engine.policy import eligibility
@@ -50,14 +50,16 @@ def has_joined(state: EngineState, now_ns: int) -> bool:
     return not eligibility.is_catching_up(state, now_ns)
 
 
-async def await_join(engine: Engine) -> bool:
-    """Wait until this node has joined. Return False if it has not done so within JOIN_TIMEOUT_S."""
+async def await_join(engine: Engine) -> str:
+    """Wait up to JOIN_TIMEOUT_S until this node has joined. Return "", or else the code of the command's refusal."""
     deadline = time.monotonic() + JOIN_TIMEOUT_S
     while True:
         now_ns = clock.now_ns()
         engine.state.extend_steady_state(now_ns)
+        if engine.state.membership.refused:  # it hears no peer and tells none, until hbcored is restarted
+            return "command-duplicate-name"
         if has_joined(engine.state, now_ns):
-            return True
+            return ""
         if time.monotonic() >= deadline:
-            return False
+            return NOT_JOINED
         await asyncio.sleep(POLL_INTERVAL_S)

@@ -85,6 +85,7 @@ def test_clone_refuses_to_join_and_all_hosts_raise_an_alarm(c: Cluster) -> None:
         wait_two_way(c, 1)
         refused = c.call_api(CLONE, "act", verb="takeover", node=NAME)
         c.watch(3)
+    assert refused["plan"]["refusal"]["code"] == "command-duplicate-name"
     assert "alarm-join-refused" in event_codes(c, CLONE) and "alarm-duplicate-node-name" in event_codes(c, "node1")
     assert not web_pids(c, CLONE) and not has_address(c, CLONE) and group_status(c, CLONE)["node"] != NAME, refused
     assert_nothing_lost(c.report(started_at))
