@@ -464,7 +464,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     command = pending.plan.command
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
-    has_rebooted = command.device and 0 < attempt.incarnation < peer.incarnation  # possibly within the deadtime
+    has_rebooted = command.device and _has_rebooted(peer)
     is_locked_out = command.device and attempt.is_lockout and off.find_confirmation(state, peer) is not None
     if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
         yield _unmet("fence-pending", node=peer.name)
@@ -474,6 +474,22 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)
+
+
+def _has_rebooted(peer: PeerView) -> bool:
+    """True if the peer has returned since its device fenced it, possibly within the deadtime."""
+    return 0 < peer.fence_attempt.incarnation < peer.incarnation
+
+
+def _check_fenced_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Like `_check_planned_locations`. A node that is back before the takeover may start its groups again itself."""
+    peer = state.peers[pending.plan.command.node]
+    expected = [
+        (name, node)
+        for name, node in pending.plan.expected
+        if not (_has_rebooted(peer) and is_started_on(state, state.groups[name], peer.name, now_ns))
+    ]
+    return _check_locations(state, pending, expected, now_ns)
 
 
 def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
@@ -508,7 +524,7 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.UNPIN: (_check_planned_locations,),
     CommandVerb.CLEANUP: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
-    CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
+    CommandVerb.FENCE: (_check_node_off, _check_fenced_locations),
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
     CommandVerb.DRBD_PROMOTE: (_check_planned_locations,),
     CommandVerb.MAINTENANCE_ON: (_check_frozen,),

@@ -234,6 +234,19 @@ def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
     assert result(command) == ("done", set())
 
 
+def test_fence_succeeds_if_the_rebooted_node_starts_its_group_again() -> None:
+    config = with_fence_devices(database_config(2))
+    sim = MajoritySim(replace(config, timing=replace(config.timing, deadtime_ns=3 * SECOND)))
+    sim.world.run(30)
+    machine, group = sim.node(2), config.groups[0].name
+    assert machine.engine is not None
+    assert machine.run_command("fence", "node1", device=True) == ""
+    (command,) = machine.engine.pending_commands.values()
+    assert (group, "node2") in command.plan.expected
+    sim.world.run(6)
+    assert (sim.owners(group), result(command)) == (["node1"], ("done", set()))
+
+
 def test_online_does_not_wait_for_a_stopped_group() -> None:
     sim = sim_in_state("node1 in standby")
     assert not sim.command(1, "group-stop", "", "web").refused
