@@ -73,7 +73,8 @@ def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
             service.name for service in SERVICES if service.name not in ("apache2", "redis-server", BOOT_SERVICE)
         ]
         agents = [f"ocf:heartbeat:{agent.name}{ARGUMENTS.get(agent.name, '')}" for agent in AGENTS]
-        run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, "--name", "all", "--yes")
+        options = ("--name", "all", "--local-data", "accept", "--yes")
+        run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, *options)
         wait_for_groups(cluster, SHIPPED_GROUP_COUNT + 1)
 
 
