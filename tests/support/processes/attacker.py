@@ -5,7 +5,7 @@ there, so it has valid keys. It prints a JSON object with the number of datagram
 node should show for them ("counted"). These are computed with `decode_datagram` alone, without querying the daemons.
 
   fuzz COUNT SEED RATE      send corrupt datagrams, half of them signed with a valid key after the corruption
-  record SECONDS FILE       save the received datagrams, one hex line each
+  record SECONDS FILE       save the received heartbeats, one hex line each
   replay FILE TIMES RATE    send saved datagrams again
   forge SECONDS RATE SEED   send well-formed, validly signed heartbeats as either node, echoing the other's nonce
 """
@@ -182,7 +182,11 @@ def main(command: str, *arguments: str) -> None:
                 link.send(fuzz_datagrams(int(count), int(seed), config, keys), float(rate)), config, keys
             )
         case "record", seconds, path:
-            lines = [data.hex() for data in link.receive(float(seconds))]
+            lines = [
+                data.hex()
+                for data in link.receive(float(seconds))
+                if isinstance(decode_datagram(data, keys, config.cluster_id, len(config.nodes)), Heartbeat)
+            ]
             Path(path).write_text("\n".join(lines))
             total, counts = len(lines), {}
         case "replay", path, times, rate:
