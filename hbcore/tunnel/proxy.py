@@ -237,7 +237,7 @@ class Tunnel:
 
 async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | None:
     """Open a TLS connection, or return None if the peer has no certificate from this authority. Raises OSError."""
-    async with asyncio.timeout(CONNECT_TIMEOUT_S):
+    async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
         with contextlib.ExitStack() as cleanup:
             sock = cleanup.enter_context(await _connect_from_privileged_port(address, port))
             _enable_keepalive(sock)
@@ -245,10 +245,14 @@ async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | N
             if await asyncio.get_running_loop().sock_recv(sock, 1) == AUTHORITY_REFUSED:
                 return None
             cleanup.pop_all()
-        try:
+    try:
+        async with asyncio.timeout_at(timeout.when()):
             return await asyncio.open_connection(sock=sock, ssl=tls.client, server_hostname="node")
-        except ssl.SSLCertVerificationError:
-            return None
+    except ssl.SSLCertVerificationError:
+        return None
+    except TimeoutError:
+        # Single bytes have just passed both ways. Since OpenSSL 3.5, the handshake's key shares fill a whole frame.
+        raise OSError("large packets get no answer") from None
 
 
 async def _read_hello(remote: Streams, credential: PeerCredential) -> bytes:
