@@ -212,7 +212,7 @@ def test_failed_roll_starts_a_confined_group_and_lets_no_other_return(c: Cluster
 ROWS_PER_KIND = 2
 # test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
 # They only preview group.test and node.test, whose request is applied below. The actions of a roll use
-# hbctl's session, and tests/cluster/cli/test_roll.py applies them.
+# hbctl's session, and tests/cluster/cli/test_roll.py applies them. test_doctor_and_report.py opens its two pages.
 APPLIED_ACTIONS = {
     "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
     "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
@@ -221,7 +221,7 @@ APPLIED_ACTIONS = {
     "resource.disable", "resource.enable", "resource.remove", "fencing.fence", "setting.add", "setting.edit",
     "setting.reset", "alert.add", "alert.test", "alert.edit", "alert.remove", "constraint.add", "constraint.edit",
     "constraint.remove", "override.clear", "ui.undo", "node.test", "cluster.roll", "roll.start",
-    "roll.resume", "roll.abandon",
+    "roll.resume", "roll.abandon", "ui.doctor", "ui.report",
 }  # fmt: skip
 
 
