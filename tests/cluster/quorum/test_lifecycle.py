@@ -22,7 +22,7 @@ from tests.support.cluster.database import (
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
 from tests.support.cluster.node_ssh import set_up_ssh
-from tests.support.cluster.queries import alarms, group_status, until, write_file
+from tests.support.cluster.queries import alarms, group_status, peer_contact, until, write_file
 from tests.support.cluster.remote_admin import CLIENT
 
 pytestmark = pytest.mark.slow
@@ -118,6 +118,8 @@ def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_datab
         for node in c.nodes[1:]:
             c.cut_heartbeats("node1", node)
             c.cut_heartbeats(node, "node1")
+        until(lambda: peer_contact(c, "node2") == "lost")
+        hbctl(c, "node2", "node", "fence", "node1")  # a peer whose host answers is not fenced automatically
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
