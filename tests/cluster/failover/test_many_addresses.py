@@ -70,8 +70,11 @@ def test_fifty_groups_fail_over_on_an_overloaded_host(node_count: int, services:
     nodes = majority.NODES[:node_count]
     ha_cf = majority.HA_CF.replace(" ".join(majority.NODES), " ".join(nodes))
     groups = "".join(f"node1 192.168.100.{n}/24/eth0 {services.format(n)}\n" for n in range(100, 150))
+    timed = "".join(f"  192.168.100.{n}: {{unfenced_disk: accept}}\n" for n in range(100, 150))
     with Cluster(nodes=nodes) as c:
         for node in nodes:
+            if services:  # they make the groups exclusive
+                write_file(c.directory(node, "config") / "hbcore.yaml", f"schema: 1\ngroups:\n{timed}")
             write_file(c.directory(node, "config") / "ha.cf", ha_cf)
             write_file(c.directory(node, "config") / "haresources", groups)
             write_file(c.directory(node, "config") / "resource.d/slow", SLOW_SCRIPT, 0o755)
