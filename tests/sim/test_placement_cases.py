@@ -64,10 +64,31 @@ def test_started_group_is_not_passed_to_the_node_of_its_rival(nodes: int) -> Non
     first, second = case.world.config.resource_nodes
     case.settle()
     case.execute(Command(CommandVerb.STOP, group=group.name), case.world.machines[0])
-    logged = len(case.world.log)
-    case.execute(Command(CommandVerb.START, group=group.name), case.world.machines[0])
+    logged, start = len(case.world.log), Command(CommandVerb.START, group=group.name)
+    machine = case.world.machines[0]
+    assert get_engine(machine).plan(machine.now, start, [rival.name]).expected == ((group.name, first),)
+    case.execute(start, machine)
     assert "handed-over" not in [entry.code for entry in case.world.log[logged:]]
     assert case.locate() == {rival.name: second, group.name: first}
+
+
+def test_group_starts_once_on_the_node_that_its_rival_is_leaving() -> None:
+    config = build_cluster(2, 2)
+    first, second = config.resource_nodes
+    rival, group = (replace(item, failback=False, prefer=(first, second)) for item in config.groups)
+    case = PlacementCase(0, replace(config, groups=(rival, replace(group, prefers_apart=(rival.name,)))))
+    machine, owner = case.world.machines
+    case.execute(Command(CommandVerb.MOVE, second, rival.name), machine)
+    case.execute(Command(CommandVerb.STOP, group=group.name), machine)
+    owner.agents[rival.name, rival.resources[-1].name] = AgentBehavior(stop_ns=3 * SECOND)
+    plan = get_engine(machine).plan(machine.now, Command(CommandVerb.MOVE, first, rival.name))
+    machine.send_event(CommandReceived(99, plan, Actor(0)))
+    case.world.run(0.3)
+    logged = len(case.world.log)
+    case.execute(Command(CommandVerb.START, group=group.name), machine)
+    case.world.run(15)
+    assert sorted(entry.node for entry in case.world.log[logged:] if entry.code == "group-started") == [first, second]
+    assert case.locate() == {rival.name: first, group.name: second}
 
 
 @pytest.mark.parametrize("nodes", [2, 3])

@@ -163,14 +163,18 @@ def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bo
     For another node, only the constraints of the dependents that run here count. The others may be stopped for good.
     A rival that is starting or recovering there counts too, or each of its restarts would begin a failback.
     """
-    rivals = state.constraint_index.gives_way_to.get(group.name, ())
     if node == state.node_name:
-        return any(state.running_node(other, now_ns) == node for _, other in rivals)
+        return _has_started_rival(state, group, node, now_ns)
     return any(
         target_placement.find_active_node(state, state.groups[other], now_ns) == node
-        for member, other in rivals
+        for member, other in state.constraint_index.gives_way_to.get(group.name, ())
         if member == group.name or state.running_node(member, now_ns) == state.node_name
     )
+
+
+def _has_started_rival(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    rivals = state.constraint_index.gives_way_to.get(group.name, ())
+    return any(state.running_node(other, now_ns) == node for _, other in rivals)
 
 
 def _is_avoided(state: EngineState, group: Group, node: str) -> bool:
@@ -202,7 +206,8 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
         reason = Blocker.APART
     else:  # a local blocker will say why it has to leave
         return Placement(state.node_name, "")
-    is_joining_rival = reason != "pinned" and _is_occupied(state, group, target, now_ns)
+    has_rival = _is_occupied if is_wanted else _has_started_rival  # one that is stopping makes room for a start
+    is_joining_rival = reason != "pinned" and has_rival(state, group, target, now_ns)
     if is_joining_rival and not _is_occupied(state, group, state.node_name, now_ns):
         return Placement(state.node_name, Blocker.APART, target)  # only the rival's owner knows whether it will leave
     if group.phase is GroupPhase.IDLE and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
