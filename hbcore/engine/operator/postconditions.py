@@ -23,7 +23,7 @@ from hbcore.engine.policy import eligibility, exclusion, health, home, maintenan
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
-from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
+from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.override import (
     MaintenanceOverride,
@@ -464,30 +464,33 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     command = pending.plan.command
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
-    has_rebooted = command.device and _has_rebooted(peer)
     is_locked_out = command.device and attempt.is_lockout and off.find_confirmation(state, peer) is not None
     if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
         yield _unmet("fence-pending", node=peer.name)
     elif command.device and attempt.error:
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
-    elif has_rebooted or is_locked_out or off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
+    elif _has_rebooted(state, command) or is_locked_out or off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)
 
 
-def _has_rebooted(peer: PeerView) -> bool:
-    """True if the peer has returned since its device fenced it, possibly within the deadtime."""
-    return 0 < peer.fence_attempt.incarnation < peer.incarnation
+def _has_rebooted(state: EngineState, command: Command) -> bool:
+    """True if the node that the command fences with its device is back, which can happen within the deadtime."""
+    peer = state.peers[command.node]
+    return command.device and 0 < peer.fence_attempt.incarnation < peer.incarnation
 
 
 def _check_fenced_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Like `_check_planned_locations`. A node that is back before the takeover may start its groups again itself."""
-    peer = state.peers[pending.plan.command.node]
+    """Like `_check_planned_locations`, but any node will do once the fenced one is back.
+
+    It may start its groups again before the takeover, and their rivals then have no reason to move.
+    """
+    nodes = state.config.resource_nodes if _has_rebooted(state, pending.plan.command) else ()
     expected = [
-        (name, node)
-        for name, node in pending.plan.expected
-        if not (_has_rebooted(peer) and is_started_on(state, state.groups[name], peer.name, now_ns))
+        (name, target)
+        for name, target in pending.plan.expected
+        if not any(is_started_on(state, state.groups[name], node, now_ns) for node in nodes)
     ]
     return _check_locations(state, pending, expected, now_ns)
 

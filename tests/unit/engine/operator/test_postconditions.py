@@ -18,7 +18,7 @@ from tests.support.engine.plan_states import A, B, running_groups, sim_in_state,
 from tests.support.engine.single_node import owner_node
 from tests.support.paths import ROOT
 from tests.support.sim.cluster.machine import SimMachine
-from tests.support.sim.configs import with_fence_devices
+from tests.support.sim.configs import build_cluster, with_fence_devices
 
 # Commands with --dry-run that change only the host, or need Pacemaker. Any other is in the table of postconditions.
 HOST_ONLY = {"lb setup-real-server", *(f"system install {name}" for name in tree.list_children("system install"))}
@@ -245,6 +245,25 @@ def test_fence_succeeds_if_the_rebooted_node_starts_its_group_again() -> None:
     assert (group, "node2") in command.plan.expected
     sim.world.run(6)
     assert (sim.owners(group), result(command)) == (["node1"], ("done", set()))
+
+
+def test_fence_does_not_await_a_rival_that_the_reboot_has_spared() -> None:
+    config = with_fence_devices(build_cluster(3, 3, exclusive_groups=3))
+    first, *others = (replace(group, failback=False) for group in config.groups)
+    orders = (("node2", "node3", "node1"), ("node3", "node2", "node1"))
+    rivals = [
+        replace(group, prefer=order, prefers_apart=(first.name,)) for group, order in zip(others, orders, strict=True)
+    ]
+    groups = (replace(first, prefer=config.nodes), *rivals)
+    sim = MajoritySim(replace(config, groups=groups, timing=replace(config.timing, deadtime_ns=3 * SECOND)))
+    sim.world.run(30)
+    machine = sim.node(2)
+    assert machine.engine is not None
+    assert machine.run_command("fence", "node1", device=True) == ""
+    (command,) = machine.engine.pending_commands.values()
+    assert len(command.plan.expected) == 2
+    sim.world.run(10)
+    assert (sim.owners(first.name), result(command)) == (["node1"], ("done", set()))
 
 
 def test_online_does_not_wait_for_a_stopped_group() -> None:
