@@ -32,6 +32,7 @@ from hbcore.api.server.auth import read_peer_pid
 from hbcore.api.server.listener import SOCKET_NAME, accept, listen
 from hbcore.api.tasks import run_until_first_done
 from hbcore.host.netlink.routes import find_own_source
+from hbcore.messages.coded_text import coded
 from hbcore.tunnel.protocol import ListenEndpoint, TunnelProblem, TunnelSetup, node_socket_path
 from hbcore.tunnel.tls import TlsContexts, load_contexts
 
@@ -229,30 +230,42 @@ class Tunnel:
                     if credential := tls.identify(remote[1].get_extra_info("peercert"), node):
                         return remote, credential
                     remote[1].transport.abort()
+            except _HandshakeStalledError:
+                failure = ControlError("tunnel-unreachable", node=node, reason=coded("tunnel-stalls"))
             except OSError as error:
                 reason = f"{address}:{port}: {_describe_error(error)}"
                 failure = ControlError("tunnel-unreachable", node=node, reason=reason)
         raise failure
 
 
+class _HandshakeStalledError(OSError):
+    """The peer has answered small packets, but not the TLS handshake."""
+
+
 async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | None:
     """Open a TLS connection, or return None if the peer has no certificate from this authority. Raises OSError."""
-    async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + CONNECT_TIMEOUT_S
+    async with asyncio.timeout_at(deadline):
         with contextlib.ExitStack() as cleanup:
             sock = cleanup.enter_context(await _connect_from_privileged_port(address, port))
             _enable_keepalive(sock)
             sock.send(tls.authority.value)
-            if await asyncio.get_running_loop().sock_recv(sock, 1) == AUTHORITY_REFUSED:
+            if await loop.sock_recv(sock, 1) == AUTHORITY_REFUSED:
                 return None
             cleanup.pop_all()
+    remaining_s = deadline - loop.time()
     try:
-        async with asyncio.timeout_at(timeout.when()):
+        async with asyncio.timeout(remaining_s):
             return await asyncio.open_connection(sock=sock, ssl=tls.client, server_hostname="node")
     except ssl.SSLCertVerificationError:
         return None
     except TimeoutError:
-        # Single bytes have just passed both ways. Since OpenSSL 3.5, the handshake's key shares fill a whole frame.
-        raise OSError("large packets get no answer") from None
+        if remaining_s < CONNECT_TIMEOUT_S / 2:
+            raise
+        # One byte has passed promptly each way, so the path works for small packets. Since OpenSSL 3.5, the
+        # ClientHello needs a full-sized one.
+        raise _HandshakeStalledError from None
 
 
 async def _read_hello(remote: Streams, credential: PeerCredential) -> bytes:
