@@ -53,7 +53,7 @@ from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api import switchover
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
-from hbcore.daemon.api.joining import await_join, must_await_join
+from hbcore.daemon.api.joining import await_join
 from hbcore.daemon.api.leader_commands import await_rivals
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.reasons import explain_awaited_proof
@@ -266,7 +266,7 @@ class DaemonBackend:
 
     async def _plan(self, action: Action) -> tuple[CommandPlan | SwitchoverPlan | Repetition | None, ActionPlan]:
         """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
-        if must_await_join(self._engine.state, action) and (code := await await_join(self._engine)):
+        if code := await await_join(self._engine, action):
             refusal = make_message(code, node=self._engine.state.node_name)
             return None, replace(self._make_empty_plan(action), refusal=refusal)
         if self._migration is not None:
@@ -274,7 +274,7 @@ class DaemonBackend:
             if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
                 return None, replace(self._make_empty_plan(action), refusal=make_message("migration-in-progress"))
         held: set[str] = set()
-        if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS):
+        if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS, CommandVerb.START):
             held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         disk_alarms = await self._fetch_disk_alarms() if action.verb in DISPLACING_VERBS else []
         strays = await self._fetch_groups_with_stray_copies() if action.verb in CLEARING_VERBS else set()

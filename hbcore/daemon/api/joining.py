@@ -50,15 +50,19 @@ def has_joined(state: EngineState, now_ns: int) -> bool:
     return not eligibility.is_catching_up(state, now_ns)
 
 
-async def await_join(engine: Engine) -> str:
-    """Wait up to JOIN_TIMEOUT_S until this node has joined. Return "", or else the code of the command's refusal."""
+async def await_join(engine: Engine, action: Action) -> str:
+    """Wait up to JOIN_TIMEOUT_S until the action can be planned. Return "", or else the code of its refusal."""
     deadline = time.monotonic() + JOIN_TIMEOUT_S
     while True:
-        now_ns = clock.now_ns()
-        engine.state.extend_steady_state(now_ns)
-        if engine.state.membership.refused:  # it hears no peer and tells none, until hbcored is restarted
+        state = engine.state
+        # A refused host does not join until hbcored restarts, so waiting cannot help, and no peer gets its commands.
+        if state.membership.refused and action.verb in set(CommandVerb) - {CommandVerb.SHUTDOWN}:
             return "command-duplicate-name"
-        if has_joined(engine.state, now_ns):
+        if not must_await_join(state, action):
+            return ""
+        now_ns = clock.now_ns()
+        state.extend_steady_state(now_ns)
+        if has_joined(state, now_ns):
             return ""
         if time.monotonic() >= deadline:
             return NOT_JOINED

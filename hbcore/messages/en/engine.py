@@ -418,8 +418,8 @@ MESSAGES: dict[str, str] = {
     "reset it. Try again once the group has stopped",
     "command-not-joined": "{node} has just started, and has not heard its peers yet. Try again when it has joined "
     "them, or after initdead",
-    "command-duplicate-name": "This host has not joined the cluster, because another one is also called {node}. Run "
-    "the command on a node that has joined",
+    "command-duplicate-name": "This host has not joined the cluster, because another host is also called {node}. Run "
+    "the command on another node, or remove the duplicate and restart hbcored here",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
     "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off",

@@ -83,9 +83,9 @@ def test_clone_refuses_to_join_and_all_hosts_raise_an_alarm(c: Cluster) -> None:
         assert mac(c, CLONE) in until(lambda: alarms(c, "node1").get("alarm-duplicate-node-name", ""), 20)
         assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-duplicate-node-ignored", ""), 20)
         wait_two_way(c, 1)
-        refused = c.call_api(CLONE, "act", verb="takeover", node=NAME)
+        refused = [c.call_api(CLONE, "act", verb=verb, node=NAME) for verb in ("takeover", "standby")]
         c.watch(3)
-    assert refused["plan"]["refusal"]["code"] == "command-duplicate-name"
+    assert {response["plan"]["refusal"]["code"] for response in refused} == {"command-duplicate-name"}
     assert "alarm-join-refused" in event_codes(c, CLONE) and "alarm-duplicate-node-name" in event_codes(c, "node1")
     assert not web_pids(c, CLONE) and not has_address(c, CLONE) and group_status(c, CLONE)["node"] != NAME, refused
     assert_nothing_lost(c.report(started_at))
