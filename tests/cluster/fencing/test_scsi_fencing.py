@@ -113,7 +113,8 @@ def running_cluster(directory: Path, start: str, ha_cf: str = "", fencing: str =
             machines.run(node, start)
         machines.wait_served("one", 60)
         until(lambda: all("peer-two-way" in machines.event_codes(node) for node in NAMES[:2]), 30)
-        until(lambda: machines.run("one", WRITE).strip() == "1", 30)
+        until(lambda: "group-started" in machines.event_codes("one"), 30)  # the address answers before the mount
+        assert machines.run("one", WRITE).strip() == "1"
         yield machines
 
 
