@@ -211,7 +211,10 @@ def _trace_to_shared(mount: Mount, mounts: Mapping[str, Mount]) -> Lineage:
 
 
 def _make_slave(mount: Mount, process: str = _OWN_PROCESS) -> bool:
-    """Make a mount and its submounts slaves, which propagate no unmounts. Return False if it is hidden or replaced."""
+    """Set the propagation type of a mount and its submounts to slave, so that unmounting them affects no other mount.
+
+    Return False if the mount has been covered or replaced by another.
+    """
     try:
         fd = os.open(mount.directory, os.O_PATH)
     except OSError:

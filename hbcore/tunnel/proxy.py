@@ -239,7 +239,7 @@ class Tunnel:
 
 
 class _HandshakeStalledError(OSError):
-    """The peer has answered small packets, but not the TLS handshake."""
+    """The TLS handshake timed out on a connection that had already carried small packets."""
 
 
 async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | None:
@@ -264,7 +264,7 @@ async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | N
         if remaining_s < CONNECT_TIMEOUT_S / 2:
             raise
         # One byte has passed promptly each way, so the path works for small packets. Since OpenSSL 3.5, the
-        # ClientHello needs a full-sized one.
+        # ClientHello requires a full-sized packet.
         raise _HandshakeStalledError from None
 
 

@@ -55,7 +55,7 @@ async def await_join(engine: Engine, action: Action) -> str:
     deadline = time.monotonic() + JOIN_TIMEOUT_S
     while True:
         state = engine.state
-        # A refused host does not join until hbcored restarts, so waiting cannot help, and no peer gets its commands.
+        # A host with a duplicate name cannot join until hbcored restarts, and it sends no overrides to its peers.
         if state.membership.refused and action.verb in set(CommandVerb) - {CommandVerb.SHUTDOWN}:
             return "command-duplicate-name"
         if not must_await_join(state, action):

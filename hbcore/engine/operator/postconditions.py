@@ -476,15 +476,15 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
 
 
 def _has_rebooted(state: EngineState, command: Command) -> bool:
-    """True if the node that the command fences with its device is back, which can happen within the deadtime."""
+    """True if the node that the command fences with its device has rebooted, possibly within the deadtime."""
     peer = state.peers[command.node]
     return command.device and 0 < peer.fence_attempt.incarnation < peer.incarnation
 
 
 def _check_fenced_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Like `_check_planned_locations`, but any node will do once the fenced one is back.
+    """Like `_check_planned_locations`, but accept a start on any node once the fenced node has rebooted.
 
-    It may start its groups again before the takeover, and their rivals then have no reason to move.
+    That node may start its groups again before the takeover, in which case their rivals do not move either.
     """
     nodes = state.config.resource_nodes if _has_rebooted(state, pending.plan.command) else ()
     expected = [

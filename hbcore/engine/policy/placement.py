@@ -206,7 +206,8 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
         reason = Blocker.APART
     else:  # a local blocker will say why it has to leave
         return Placement(state.node_name, "")
-    has_rival = _is_occupied if is_wanted else _has_started_rival  # one that is stopping makes room for a start
+    # A stopped group may go to a node on which its rival is stopping. A failback waits until the rival has left.
+    has_rival = _is_occupied if is_wanted else _has_started_rival
     is_joining_rival = reason != "pinned" and has_rival(state, group, target, now_ns)
     if is_joining_rival and not _is_occupied(state, group, state.node_name, now_ns):
         return Placement(state.node_name, Blocker.APART, target)  # only the rival's owner knows whether it will leave

@@ -212,7 +212,8 @@ def test_failed_roll_starts_a_confined_group_and_lets_no_other_return(c: Cluster
 ROWS_PER_KIND = 2
 # test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
 # They only preview group.test and node.test, whose request is applied below. The actions of a roll use
-# hbctl's session, and tests/cluster/cli/test_roll.py applies them. test_doctor_and_report.py opens its two pages.
+# hbctl's session, and tests/cluster/cli/test_roll.py applies them.
+# tests/cluster/terminal/test_doctor_and_report.py covers ui.doctor and ui.report.
 APPLIED_ACTIONS = {
     "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
     "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
