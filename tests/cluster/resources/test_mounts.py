@@ -9,10 +9,12 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
+from hbcore.admin import disk_contents
 from hbcore.admin.change.adoption import build_inspection
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.handlers.adoption import inspect_services
@@ -23,6 +25,7 @@ from hbcore.agents.script import ScriptResult, build_environment
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.events import OperationOutcome
 from tests.support.cluster.shared_disk import run
+from tests.support.mount_namespace import own_mounts
 
 STOCK_AGENT = "/usr/lib/ocf/resource.d/heartbeat/Filesystem"
 # A service's mounts are slaves of the host's, and then shared again; see MountFlags= in systemd.exec(5).
@@ -86,12 +89,13 @@ class Host:
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
     host = Host(tmp_path)
-    run("mount", "-t", "tmpfs", "-o", "mode=755,shared", "tmpfs", str(tmp_path))
-    yield host
-    for process in host.processes:
-        process.kill()
-        process.wait()
-    run("umount", "--lazy", str(tmp_path))
+    with own_mounts():
+        run("mount", "-t", "tmpfs", "-o", "mode=755,shared", "tmpfs", str(tmp_path))
+        yield host
+        for process in host.processes:
+            process.kill()
+            process.wait()
+        run("umount", "--lazy", str(tmp_path))
     for device in host.devices:
         run("losetup", "--detach", device)
 
@@ -394,6 +398,21 @@ def test_start_fails_if_it_would_hide_a_mount_or_has_mounted_nothing(host: Host)
 def test_disk_is_checked_as_by_the_stock_agent(host: Host, fstype: str, mode: str, is_checked: bool) -> None:
     result = host.operate("start", host.add_disk(), host.data, fstype=fstype, run_fsck=mode)
     assert (result.exit_code, ": clean, " in result.output) == (0, is_checked)
+
+
+def test_preview_that_hangs_does_not_keep_another_disk_in_use(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    disk, gate = host.add_disk(), host.root / "gate"
+    host.require("start", disk, host.data)
+    os.mkfifo(gate)
+    monkeypatch.setattr(disk_contents, "_MOUNT_AND_LIST", f"cat '{gate}'")
+    share = Resource("share", "script", "Filesystem", ("nas:/export", "/srv/share", "nfs"))
+    with ThreadPoolExecutor(1) as executor:
+        listing = executor.submit(disk_contents.list_unmounted, share)
+        with gate.open("w") as answer:
+            host.require("stop", disk, host.data)
+            os.close(os.open(disk, os.O_RDONLY | os.O_EXCL))
+            answer.write("file")
+    assert listing.result() == {"file"}
 
 
 @pytest.mark.parametrize("kind", ["ext4", "offset", "bind"])

@@ -27,6 +27,7 @@ from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import alarms, confirm_off, event_codes, group_status, until, wait_event, write_file
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
 from tests.support.engine.two_nodes import boot_both
+from tests.support.mount_namespace import own_mounts
 
 pytestmark = [
     pytest.mark.system,
@@ -313,6 +314,7 @@ def test_claim_outlasts_the_loss_of_an_unfenced_owner_but_not_the_takeover(tmp_p
 
 
 @pytest.mark.slow
+@own_mounts()
 def test_stop_of_a_mount_unit_must_release_the_disk_unless_it_is_a_bind_mount(tmp_path: Path) -> None:
     engine = boot_both().nodes[0].engine
     assert engine is not None
@@ -336,6 +338,7 @@ def test_stop_of_a_mount_unit_must_release_the_disk_unless_it_is_a_bind_mount(tm
 
 
 @pytest.mark.slow
+@own_mounts()
 def test_file_system_may_share_its_disk_only_with_a_mount_unit_of_its_own_group(tmp_path: Path) -> None:
     engine = boot_both().nodes[0].engine
     assert engine is not None
@@ -417,6 +420,7 @@ def test_disk_is_not_claimed_through_a_link_that_another_user_can_replace(tmp_pa
 
 
 @pytest.mark.parametrize("operation", ["status", "start"])
+@own_mounts()
 def test_operation_fails_only_if_the_mount_is_certainly_another_device(
     tmp_path: Path, operation: Literal["status", "start"]
 ) -> None:

@@ -17,6 +17,7 @@ from types import TracebackType
 from typing import Self
 
 from tests.support.cluster.harness import Cluster
+from tests.support.mount_namespace import own_mounts
 
 IMAGE_BYTES = 384 << 20
 POLL_INTERVAL_S = 0.02
@@ -67,7 +68,7 @@ class SharedDisk:
     def mount_locally(self) -> Iterator[Path]:
         """Mount the disk on the host and yield the mount point, which service users can also access."""
         device = next(iter(self.devices.values()))
-        with TemporaryDirectory(prefix="hbtui-disk-") as mount_point:
+        with TemporaryDirectory(prefix="hbtui-disk-") as mount_point, own_mounts():
             os.chmod(mount_point, 0o755)
             run("mount", device, mount_point)
             try:

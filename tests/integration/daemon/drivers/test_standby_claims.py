@@ -21,6 +21,7 @@ from hbcore.model.config import SECOND, GroupDef, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.cluster.shared_disk import SharedDisk, run
+from tests.support.mount_namespace import own_mounts
 from tests.support.wait import async_until
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("mkfs.ext4", "losetup")]
@@ -29,7 +30,7 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("mkfs.ext4", "losetup")]
 @pytest.fixture
 def device(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """A disk that every mount unit mounts."""
-    with SharedDisk(tmp_path, ["node2"]) as disk:
+    with own_mounts(), SharedDisk(tmp_path, ["node2"]) as disk:
         monkeypatch.setattr(disks, "read_unit_files", lambda unit: f"[Mount]\nWhat={disk.devices['node2']}\n")
         yield disk.devices["node2"]
 
