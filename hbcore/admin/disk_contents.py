@@ -19,7 +19,9 @@ from hbcore.model.config import Resource
 TIMEOUT_S = 10.0  # an operator is waiting for the preview
 _NOT_DATA = {".", "..", "", "lost+found"}
 _FIND_ARGS = ("-mindepth", "1", "-maxdepth", "1", "-printf", r"%f\0")
-# The mount ends with its namespace, even if the process is killed.
+# The mount ends with its namespace, even if the process is killed. That namespace follows the host's unmounts, or it
+# would keep every group's disk in use while a share hangs, and fail their stops.
+_UNSHARE = ("unshare", "--mount", "--propagation=slave")
 _MOUNT_AND_LIST = 'mount -t "$1" -o "$2" --source "$3" --target "$4" && shift 3 && exec find "$@"'
 
 
@@ -58,7 +60,7 @@ def list_unmounted(resource: Resource, drbd_resources: Iterable[str] = ()) -> se
     for attempt in attempts:
         with suppress(OSError, subprocess.SubprocessError), tempfile.TemporaryDirectory() as directory:
             args = (fstype or "auto", attempt, device, directory, *_FIND_ARGS)
-            return set(_run("unshare", "--mount", "sh", "-c", _MOUNT_AND_LIST, "sh", *args).split("\0")) - _NOT_DATA
+            return set(_run(*_UNSHARE, "sh", "-c", _MOUNT_AND_LIST, "sh", *args).split("\0")) - _NOT_DATA
     return None
 
 
