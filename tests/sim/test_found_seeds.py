@@ -60,6 +60,7 @@ SEEDS = {
     "both nodes leave majority mode at the same time": ("membership", 77452),
     "a stray copy is found during a maintenance": ("lasting", 2401890),
     "a started group is passed toward a rival whose failback is damped": ("lasting", 2401992),
+    "a witness votes for an outdated node that lacks the group": ("edits", 1784113),
 }
 
 

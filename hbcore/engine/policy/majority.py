@@ -275,7 +275,9 @@ def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> b
     if peer.state(now_ns) not in REACHABLE_STATES:
         return False
     report = _probed_report(peer, group)
-    return report is None or report.vote == state.encode_vote(node) or node in _live_active_nodes(state, group, now_ns)
+    if report is None:  # a node whose version lacks the group never probes it, and would keep the vote indefinitely
+        return not exclusion.is_idle_and_outdated(state, peer, group, now_ns)
+    return report.vote == state.encode_vote(node) or node in _live_active_nodes(state, group, now_ns)
 
 
 def _find_withdrawal_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
