@@ -9,7 +9,9 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.joining import has_joined, must_await_join
 from hbcore.engine.operator import planner
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.events import DuplicateNodeName
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -190,3 +192,15 @@ def test_commands_that_keep_a_group_from_starting_do_not_await_the_join() -> Non
     verbs = ("group-stop", "standby", "maintenance-on", "online", "group-start", "group-move", "maintenance-off")
     assert [verb for verb in verbs if not must_await_join(engine.state, Action(verb=verb))] == list(verbs[:3])
     assert must_await_join(engine.state, Action(verb="standby", node="node2"))
+
+
+@pytest.mark.parametrize("node_count", [2, 3])
+def test_host_with_a_duplicate_name_refuses_every_command_without_waiting(node_count: int) -> None:
+    machine = start_cluster(build_cluster(node_count, exclusive_groups=1)).machines[0]
+    machine.send_event(DuplicateNodeName(machine.now, refused=True))
+    assert machine.engine is not None
+    state = machine.engine.state
+    for verb in CommandVerb:
+        plan = planner.plan_command(state, Command(verb, "node2", next(iter(state.groups))), machine.now)
+        assert (plan.refused == "command-duplicate-name") == (verb is not CommandVerb.SHUTDOWN)
+        assert not must_await_join(state, Action(verb=verb))

@@ -26,6 +26,7 @@ from hbcore.api.command_support import HBCORED, check_verb, list_verbs
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
+    NOT_JOINED,
     Action,
     ActionPlan,
     ActionResponse,
@@ -266,8 +267,8 @@ class DaemonBackend:
 
     async def _plan(self, action: Action) -> tuple[CommandPlan | SwitchoverPlan | Repetition | None, ActionPlan]:
         """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
-        if code := await await_join(self._engine, action):
-            refusal = make_message(code, node=self._engine.state.node_name)
+        if not await await_join(self._engine, action):
+            refusal = make_message(NOT_JOINED, node=self._engine.state.node_name)
             return None, replace(self._make_empty_plan(action), refusal=refusal)
         if self._migration is not None:
             await self._migration.refresh(action.verb)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from hbcore.api.schema.actions import NOT_JOINED, Action
+from hbcore.api.schema.actions import Action
 from hbcore.engine.engine import Engine
 from hbcore.engine.membership.peer import ONE_WAY_ALARM_NS
 from hbcore.engine.policy import eligibility
@@ -28,6 +28,8 @@ _VERBS_FOR_ABSENT_NODES = (CommandVerb.FENCE, CommandVerb.FORCE_QUORUM)
 
 def must_await_join(state: EngineState, action: Action) -> bool:
     """True if the action is to be planned only with a complete view of the cluster."""
+    if state.membership.refused:  # it will not join, and the planner says so
+        return False
     if action.verb == CommandVerb.STANDBY:
         return action.scope != "all" or (action.node or state.node_name).lower() != state.node_name
     return action.verb in set(CommandVerb) - {*_RESTRAINING_VERBS, *_VERBS_FOR_ABSENT_NODES}
@@ -50,20 +52,15 @@ def has_joined(state: EngineState, now_ns: int) -> bool:
     return not eligibility.is_catching_up(state, now_ns)
 
 
-async def await_join(engine: Engine, action: Action) -> str:
-    """Wait up to JOIN_TIMEOUT_S until the action can be planned. Return "", or else the code of its refusal."""
+async def await_join(engine: Engine, action: Action) -> bool:
+    """Wait up to JOIN_TIMEOUT_S until the action can be planned. Return False if it still cannot."""
     deadline = time.monotonic() + JOIN_TIMEOUT_S
-    while True:
-        state = engine.state
-        # A host with a duplicate name cannot join until hbcored restarts, and it sends no overrides to its peers.
-        if state.membership.refused and action.verb in set(CommandVerb) - {CommandVerb.SHUTDOWN}:
-            return "command-duplicate-name"
-        if not must_await_join(state, action):
-            return ""
+    while must_await_join(state := engine.state, action):
         now_ns = clock.now_ns()
         state.extend_steady_state(now_ns)
         if has_joined(state, now_ns):
-            return ""
+            break
         if time.monotonic() >= deadline:
-            return NOT_JOINED
+            return False
         await asyncio.sleep(POLL_INTERVAL_S)
+    return True

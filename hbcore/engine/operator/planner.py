@@ -128,6 +128,9 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
 def plan_own_steps(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Like `plan_command`, without the effects on other groups. It has every refusal, but must not be executed."""
     try:
+        # A host with a duplicate name cannot join until hbcored restarts, and it sends no overrides to its peers.
+        if state.membership.refused and command.verb is not CommandVerb.SHUTDOWN:
+            raise CommandRefusedError("command-duplicate-name", node=state.node_name)
         maintenance_plans.require_no_conflict(state, command, now_ns)
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
