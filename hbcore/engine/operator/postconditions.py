@@ -254,7 +254,7 @@ def _is_passed_over(state: EngineState, group: Group, node: str, now_ns: int) ->
 def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the group has started on any node, since the command does not name one."""
     group = state.groups[pending.plan.command.group]
-    if any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer):
+    if _is_started(state, group, now_ns):
         return
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
@@ -353,8 +353,7 @@ def _check_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> I
     for group in _maintained_groups(state, pending):
         override = state.maintenance_of(group.name)
         if override is None:
-            is_started = any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer)
-            if state.is_enabled(group.name) and not is_started:
+            if state.is_enabled(group.name) and not _is_started(state, group, now_ns):
                 yield _unmet("not-started-yet", group=group.name)
         elif not override.ending:
             yield _unmet("command-superseded", final=True, subject=group.name)
@@ -374,6 +373,10 @@ def _check_unknown_groups_thawed(state: EngineState, pending: PendingCommand, no
             code, nodes = maintenance.find_unknown_group_obstacle(state, name, now_ns)
             if code:
                 yield _unmet(code, group=name, nodes=", ".join(nodes))
+
+
+def _is_started(state: EngineState, group: Group, now_ns: int) -> bool:
+    return any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer)
 
 
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -486,11 +489,11 @@ def _check_fenced_locations(state: EngineState, pending: PendingCommand, now_ns:
 
     That node may start its groups again before the takeover, in which case their rivals do not move either.
     """
-    nodes = state.config.resource_nodes if _has_rebooted(state, pending.plan.command) else ()
+    has_rebooted = _has_rebooted(state, pending.plan.command)
     expected = [
         (name, target)
         for name, target in pending.plan.expected
-        if not any(is_started_on(state, state.groups[name], node, now_ns) for node in nodes)
+        if not (has_rebooted and _is_started(state, state.groups[name], now_ns))
     ]
     return _check_locations(state, pending, expected, now_ns)
 
