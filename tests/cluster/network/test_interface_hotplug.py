@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.cluster.database import INTERFACES, LONGEST_TAKEOVER_S, PAIR, DatabaseCluster
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.hotplug import BRIDGE, VETH, add_second_link
 from tests.support.cluster.queries import HOST, event_codes, until
@@ -25,6 +26,19 @@ def add_bridge(c: Cluster, node: str) -> None:
     for line in (f"link add {BRIDGE} type bridge", f"link set {BRIDGE} up"):
         result = c.run(node, "ip", *line.split())
         assert result.code == 0, result
+
+
+def move_to_bridge(c: Cluster, node: str, device: str) -> None:
+    """Make the interface a port of a new bridge, which has another MAC address and gets the node's IP address."""
+    add_bridge(c, node)
+    number = node.removeprefix("node")
+    for line in (
+        f"link set {BRIDGE} address 02:00:00:00:99:0{number}",
+        f"link set {device} master {BRIDGE}",
+        f"addr del 192.168.100.{number}/24 dev {device}",
+        f"addr add 192.168.100.{number}/24 brd + dev {BRIDGE}",
+    ):
+        assert c.run(node, "ip", *line.split()).code == 0
 
 
 def hotplug_group(c: Cluster, node: str) -> dict[str, Any]:
@@ -81,14 +95,8 @@ def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
-        for number, node in ((2, "node2"), (1, "node1")):
-            add_bridge(c, node)
-            for line in (
-                f"link set eth0 master {BRIDGE}",
-                f"addr del 192.168.100.{number}/24 dev eth0",
-                f"addr add 192.168.100.{number}/24 brd + dev {BRIDGE}",
-            ):
-                assert c.run(node, "ip", *line.split()).code == 0
+        for node in ("node2", "node1"):
+            move_to_bridge(c, node, "eth0")
 
         def is_reported() -> bool:
             alarms = {alarm["code"]: alarm["text"] for alarm in c.status("node2")["alarms"]}
@@ -101,3 +109,17 @@ def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover
         until(is_reported)
         assert "link-on-member-interface" in c.hbctl("node2", "config", "check", "--json").out
         assert not {"claiming", "taken-over"} & set(event_codes(c, "node2"))
+
+
+@pytest.mark.slow
+@pytest.mark.needs("ip")
+@pytest.mark.parametrize(("node", "device"), list(zip(PAIR.servers, INTERFACES, strict=False)))
+def test_node_whose_only_link_becomes_a_bridge_port_neither_fences_nor_is_fenced(node: str, device: str) -> None:
+    with DatabaseCluster(PAIR) as c:
+        c.start()
+        c.wait_serving("node1")
+        c.wait_healthy()
+        move_to_bridge(c, node, device)
+        c.watch(LONGEST_TAKEOVER_S)
+        assert "peer-lost" in event_codes(c, node)
+        assert (c.fence_count(), c.starts(), c.sole_writer()) == (0, ["node1"], "node1")
