@@ -27,15 +27,20 @@ def shut_down_filesystems(pid: int) -> list[str]:
     for device, mount_point, fstype, source in _read_mounts(str(pid)):
         if device not in host_devices and fstype in FSTYPES and source.startswith("/dev/loop"):
             with suppress(OSError):
-                _shut_down(f"/proc/{pid}/root{mount_point}")
-                mount_points.append(mount_point)
+                if _shut_down(f"/proc/{pid}/root{mount_point}", device):
+                    mount_points.append(mount_point)
     return mount_points
 
 
-def _shut_down(path: str) -> None:
+def _shut_down(path: str, device: str) -> bool:
     dir_fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
+        # If the disk is covered, or has just been unmounted, the path may lead to one of the host's file systems.
+        number = os.fstat(dir_fd).st_dev
+        if f"{os.major(number)}:{os.minor(number)}" != device:
+            return False
         fcntl.ioctl(dir_fd, IOC_SHUTDOWN, NOLOGFLUSH)
+        return True
     finally:
         os.close(dir_fd)
 
