@@ -79,7 +79,7 @@ def revise_plan(
     command = plan.command
     if command.verb is CommandVerb.SHUTDOWN:
         return _revise_shutdown(state, plan, now_ns)
-    if status is None:
+    if status is None or state.membership.refused:
         return plan
     if command.verb is CommandVerb.IF_OFF:
         return _revise_node_loss(plan, status)
