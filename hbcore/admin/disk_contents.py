@@ -19,8 +19,8 @@ from hbcore.model.config import Resource
 TIMEOUT_S = 10.0  # an operator is waiting for the preview
 _NOT_DATA = {".", "..", "", "lost+found"}
 _FIND_ARGS = ("-mindepth", "1", "-maxdepth", "1", "-printf", r"%f\0")
-# The mount ends with its namespace, even if the process is killed. That namespace follows the host's unmounts, or it
-# would keep every group's disk in use while a share hangs, and fail their stops.
+# The mount ends with its namespace, even if the process is killed. That namespace follows the host's unmounts, which
+# systemd makes shared. Otherwise it would keep every group's disk in use while a share hangs, and fail their stops.
 _UNSHARE = ("unshare", "--mount", "--propagation=slave")
 _MOUNT_AND_LIST = 'mount -t "$1" -o "$2" --source "$3" --target "$4" && shift 3 && exec find "$@"'
 

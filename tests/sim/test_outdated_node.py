@@ -185,3 +185,19 @@ def test_group_without_an_address_starts_if_it_is_added_after_the_peer_has_left(
     web = build_group(("node2", "node1"), SERVICES["web"][0], exclusive=exclusive)
     cluster.commit(replace(cluster.config, groups=(*cluster.config.groups, web)))
     assert cluster.run(10, "web") == ["node1"]
+
+
+@pytest.mark.parametrize("topology", TOPOLOGIES[1:])
+def test_owner_that_has_forgotten_its_running_group_keeps_the_votes(topology: int) -> None:
+    cluster = boot_cluster(topology)
+    web = build_group(("node2", "node1"), ADDRESSES[1], SERVICES["web"][0], exclusive=True)
+    cluster.commit(replace(cluster.config, groups=(*cluster.config.groups, web)))
+    assert cluster.run(12, "web") == ["node2"]
+    owner = cluster.standby
+    owner.has_tunnel = False
+    owner.history.pop()
+    owner.files = owner.head.files
+    owner.machine.kill_hbcored()
+    owner.machine.kernel.records.clear()
+    owner.machine.start_hbcored()
+    assert cluster.run(30, "web") == ["node2"]

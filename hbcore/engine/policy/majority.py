@@ -275,9 +275,22 @@ def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> b
     if peer.state(now_ns) not in REACHABLE_STATES:
         return False
     report = _probed_report(peer, group)
-    if report is None:  # a node whose version lacks the group never probes it, and would keep the vote indefinitely
-        return not exclusion.is_idle_and_outdated(state, peer, group, now_ns)
+    if report is None:
+        return not _has_dropped_group(state, peer, group, now_ns)
     return report.vote == state.encode_vote(node) or node in _live_active_nodes(state, group, now_ns)
+
+
+def _has_dropped_group(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer will never report on the group, and this node has missed that it gave the group up.
+
+    An outdated version may lack the group. That alone does not end the vote: a daemon that has fallen back to such a
+    version, and has lost its records, knows nothing of the services that it still runs. So another voter must have
+    accounted for the peer, and have released its own vote.
+    """
+    vote = state.encode_vote(peer.name)
+    return exclusion.is_idle_and_outdated(state, peer, group, now_ns) and any(
+        report.located and report.vote != vote for report in state.reports.live(group, now_ns).values()
+    )
 
 
 def _find_withdrawal_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
