@@ -28,6 +28,12 @@ def list_dropped_nodes(old: GroupDef, new: GroupDef) -> list[str]:
     return [node for node in old.prefer if new.excludes(node)]
 
 
+def list_groups_dropping(node: str, old: Iterable[GroupDef], new: Iterable[GroupDef]) -> list[str]:
+    """Return the groups that `node` may run, and from which the `new` definitions exclude it."""
+    before = {group.name: group for group in old}
+    return [group.name for group in new if node in list_dropped_nodes(before.get(group.name, group), group)]
+
+
 def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:
     """Return the groups that must run nowhere when the definitions change (docs/design/configuration.md#two-versions).
 

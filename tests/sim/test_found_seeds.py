@@ -61,6 +61,7 @@ SEEDS = {
     "a stray copy is found during a maintenance": ("lasting", 2401890),
     "a started group is passed toward a rival whose failback is damped": ("lasting", 2401992),
     "a witness votes for an outdated node that lacks the group": ("edits", 1784113),
+    "a local change excludes a node whose hbcored was killed": ("limited", 388035),
 }
 
 

@@ -14,15 +14,17 @@ from hbcore.admin.check import members
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
+from hbcore.host.storage.resource_records import RecordStore
 from hbcore.model.config import ClusterConfig
-from hbcore.paths import get_local_node_name
+from hbcore.model.group_change import list_groups_dropping
+from hbcore.paths import get_local_node_name, get_runtime_dir
 
 
 def find_assumption(draft: Changeset) -> Message | None:
     """Return the value for `DraftResult.assumption`. A node that has never met a peer needs no confirmation.
 
     Raises:
-        ControlError: This node can see that another server is running.
+        ControlError: This node can see that another server is running, or may still run a group that it would leave.
     """
     if draft.rollout is not None or draft.has_errors or not is_host_config(draft.store.config_dir):
         return None
@@ -36,12 +38,27 @@ def find_assumption(draft: Changeset) -> Message | None:
     # The versions that the change replaces unseen may have other resources too.
     if not (draft.is_structural or draft.superseded or draft.lost_number):
         return None
+    _require_dropped_groups_stopped(draft, config)
     servers = _list_silent_servers(draft, config)
     if accepted is None or not servers:
         return None
     if draft.is_structural:
         _require_unused_addresses(config)
     return make_message("local-assumes-stopped", nodes=", ".join(servers))
+
+
+def _require_dropped_groups_stopped(draft: Changeset, config: ClusterConfig) -> None:
+    """Refuse to exclude this node from a group that hbcored has left running, as after a crash or in maintenance.
+
+    The other nodes would no longer wait for its probe. A running daemon refuses this itself.
+    """
+    node = get_local_node_name()
+    dropping = list_groups_dropping(node, config.groups, parse_draft(draft.after).groups)
+    if not dropping or find_daemon(draft.store.config_dir):
+        return
+    for record in RecordStore(get_runtime_dir()).load():
+        if record.definition.name in dropping:
+            raise ControlError("local-group-left-running", group=record.definition.name, node=node)
 
 
 def _list_silent_servers(draft: Changeset, config: ClusterConfig) -> list[str]:

@@ -31,11 +31,11 @@ def edit(c: Cluster, node: str, data: str, more: str = "") -> None:
 
 
 @contextmanager
-def start_pair(*, has_tunnel_key: bool = True) -> Iterator[Cluster]:
-    with Cluster(nodes=NODES) as c:
-        for node in NODES:
+def start_cluster(nodes: tuple[str, ...] = NODES, *, has_tunnel_key: bool = True) -> Iterator[Cluster]:
+    with Cluster(nodes=nodes) as c:
+        for node in nodes:
             config = c.directory(node, "config")
-            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)))
+            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
             write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{exclusive: true}}\n")
             write_file(config / "authkeys", AUTHKEYS)
             if not has_tunnel_key:
@@ -80,7 +80,7 @@ def refuse(c: Cluster, node: str, line: str) -> str:
 
 @pytest.mark.slow
 def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> None:
-    with start_pair(has_tunnel_key=False) as c:
+    with start_cluster(has_tunnel_key=False) as c:
         for node in NODES:
             edit(c, node, "old", f"node2 {SECOND}/24\n")
         until(lambda: "alarm-config-edited" in list_alarms(c, "node1"))
@@ -104,7 +104,7 @@ def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> Non
 
 @pytest.mark.slow
 def test_status_advises_the_commands_that_apply_a_refused_edit() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         assert c.hbctl("node1", "maintenance", "on", "--yes").code == 0
         edit(c, "node1", "new")
         until(lambda: "alarm-config-needs-operator" in list_alarms(c, "node1"), 30)
@@ -119,7 +119,7 @@ def test_status_advises_the_commands_that_apply_a_refused_edit() -> None:
 
 @pytest.mark.slow
 def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         edit(c, "node1", "old", f"node2 {SECOND}/24 {THIRD}/24 db::web\n")
         run(c, "node1", "config apply")
         run(c, "node1", f"group edit {SECOND} --policy 3:on_fail=ignore --resource-check 3 tcp={THIRD}:22 --force")
@@ -136,7 +136,7 @@ def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> No
 @pytest.mark.slow
 def test_local_change_of_resources_needs_a_confirmation_that_is_not_visibly_false() -> None:
     add = f"group add {SECOND}/24"
-    with start_pair() as c:
+    with start_cluster() as c:
         assert refuse(c, "node2", f"{add} --local --others-stopped") == "local-server-running"
         run(c, "node2", "resource edit db --start-timeout 77 --local")
         until(lambda: list_versions(c) == [2, 2], 30)
@@ -151,8 +151,24 @@ def test_local_change_of_resources_needs_a_confirmation_that_is_not_visibly_fals
 
 
 @pytest.mark.slow
+def test_node_is_not_excluded_locally_from_a_group_that_has_outlived_its_hbcored() -> None:
+    exclude = f"group edit {VIP} --nodes node2,node3 --local --others-stopped"
+    with start_cluster((*NODES, "node3")) as c:
+        c.kill("node1", "hbcore")
+        for node in ("node2", "node3"):
+            stop_hbcored(c, node)
+        assert refuse(c, "node1", exclude) == "local-group-left-running"
+        assert list_running(c) == ["node1 old"]
+        start_hbcored(c, "node1")
+        until(lambda: c.status("node1")["groups"][0]["state"] != "unknown", 30)
+        stop_hbcored(c, "node1")
+        run(c, "node1", exclude)
+        assert list_running(c) == []
+
+
+@pytest.mark.slow
 def test_standby_that_starts_with_an_edit_takes_over_a_group_that_it_has_seen_running() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         stop_hbcored(c, "node2")
         edit(c, "node2", "new")
         start_hbcored(c, "node2")
@@ -164,7 +180,7 @@ def test_standby_that_starts_with_an_edit_takes_over_a_group_that_it_has_seen_ru
 
 @pytest.mark.slow
 def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a_choice() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
         stop_hbcored(c, "node2")
         edit(c, "node2", "new", "nobody 300.1.1.1\n")
@@ -200,7 +216,7 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
 
 @pytest.mark.slow
 def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         edit(c, "node1", "new")
         run(c, "node1", "config apply")
         stop_hbcored(c, "node2")
@@ -225,7 +241,7 @@ def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() ->
 
 @pytest.mark.slow
 def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         edit(c, "node1", "new")
         run(c, "node1", "config apply")
         stop_hbcored(c, "node2")
@@ -246,7 +262,7 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
 
 @pytest.mark.slow
 def test_host_of_ha_cf_that_is_removed_from_etc_hosts_raises_an_alarm_until_it_is_back() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         add_host = "echo 192.168.100.200 router >>/etc/hosts"
         for node in NODES:
             assert c.run(node, "sh", "-c", f"{add_host} && echo ping router >>/etc/ha.d/ha.cf").code == 0
@@ -262,7 +278,7 @@ def test_host_of_ha_cf_that_is_removed_from_etc_hosts_raises_an_alarm_until_it_i
 
 @pytest.mark.slow
 def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         file = c.directory("node2", "config") / "ha.cf"
         original = file.read_text()
         for corrected in (original, f"# edited\n{original}"):
@@ -276,7 +292,7 @@ def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
 
 @pytest.mark.slow
 def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         run(c, "node1", "group add db::first --prefer node1")
         assert c.run("node1", "sh", "-c", "echo kept >/var/log/data-first").code == 0  # a stop deletes the file
         for command in ("group add db::second", "group remove db::second"):
@@ -286,7 +302,7 @@ def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted()
 
 @pytest.mark.slow
 def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> None:
-    with start_pair() as c:
+    with start_cluster() as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
         for node, line, address in (
             ("node1", f"group edit {VIP} --set {VIP}/24 {SECOND}/24", SECOND),
@@ -311,7 +327,7 @@ def test_stop_keeps_its_group_on_a_node_that_has_missed_versions_and_has_no_tunn
         entries = "".join(f"  {ip}: {{name: {name}, id: {ids[name]}}}\n" for ip, name in names.items())
         write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n{entries}")
 
-    with start_pair(has_tunnel_key=False) as c:
+    with start_cluster(has_tunnel_key=False) as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
         stop_hbcored(c, "node2")
         final = {SECOND: "old", VIP: "new"}
@@ -343,7 +359,7 @@ def test_change_is_not_committed_locally_because_hbcored_has_stopped_since_its_p
     def evaluate(expression: str) -> str:
         return c.run("node2", sys.executable, "-c", f"{setup}print({expression})").out.strip()
 
-    with start_pair() as c:
+    with start_cluster() as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0  # so that no address reveals node1
         until(lambda: not any(node["unreachable"] for node in c.status("node2")["nodes"]), 60)
         edit(c, "node2", "new")
