@@ -62,6 +62,7 @@ SEEDS = {
     "a started group is passed toward a rival whose failback is damped": ("lasting", 2401992),
     "a witness votes for an outdated node that lacks the group": ("edits", 1784113),
     "a local change excludes a node whose hbcored was killed": ("limited", 388035),
+    "the target of a move in a pair stops receiving": ("lasting", 2405930),
 }
 
 

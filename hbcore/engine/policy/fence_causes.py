@@ -24,7 +24,7 @@ from hbcore.engine.membership import grace, off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import eligibility, exclusion, influence, replication
-from hbcore.engine.policy.two_node_inputs import decision_inputs
+from hbcore.engine.policy.two_node_inputs import decision_inputs, has_last_release
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.heartbeat import Connectivity, OwnershipState
@@ -226,9 +226,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         return False
     report = peer.group_report(group.wire_id)
     is_active = report is not None and report.state in ACTIVE_STATES
-    # The owner in a pair keeps a stopped group, and may start it at any time.
-    is_kept = not state.uses_majority and report is not None and report.ownership is OwnershipState.HOLDS
-    if contact is not PeerState.LOST and not (is_vetoed or is_active or is_kept):
+    if contact is not PeerState.LOST and not (is_vetoed or is_active or _may_own_in_pair(state, peer, group)):
         return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
         suspects = {group.election.vote, *exclusion.nodes_not_stopped(state, group, now_ns)} & state.peers.keys()
@@ -247,6 +245,19 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
     is_deaf = report is not None and report.connectivity is not Connectivity.OK
     return is_deaf and has_stable_connectivity(decision_inputs(state, group, now_ns))
+
+
+def _may_own_in_pair(state: EngineState, peer: PeerView, group: Group) -> bool:
+    """True if the peer of a pair may start the group at any time, although it reports it as stopped.
+
+    An owner keeps a stopped group. A peer that has stopped receiving during a move may have accepted this node's
+    release since its last report, so this node cannot take the group back without a proof either.
+    """
+    report = peer.group_report(group.wire_id)
+    if state.uses_majority or report is None:
+        return False
+    is_offered = group.exclusive and group.ownership.released and not has_last_release(state, group)
+    return is_offered or report.ownership is OwnershipState.HOLDS
 
 
 def _holds_needed_votes(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.database import DROP_INPUT
+from tests.support.cluster.database import DROP_INPUT, PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -105,6 +105,20 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
         assert c.run("node1", "nft", DROP_INPUT).code == 0
         c.wait_served(by="node2")
         assert event_codes(c, "node2").count("fencing-one-way") == event_codes(c, "node2").count("fenced") == 1
+
+
+@pytest.mark.slow
+def test_target_that_drops_all_input_during_a_move_is_fenced_and_the_group_returns() -> None:
+    with DatabaseCluster(PAIR) as c:
+        c.start()
+        c.wait_serving("node1")
+        c.wait_healthy()
+        c.configure("node1", "db-stop-seconds", 3)
+        c.call_api("node1", "act", verb="group-move", group=VIP, node="node2")
+        c.drop_input("node2")
+        until(lambda: "fencing-one-way" in event_codes(c, "node1"), 60)
+        until(lambda: len(c.starts()) == 2, 60)
+        assert (c.starts(), c.fence_count()) == (["node1", "node1"], 1)
 
 
 @pytest.mark.slow
