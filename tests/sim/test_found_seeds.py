@@ -63,6 +63,7 @@ SEEDS = {
     "a witness votes for an outdated node that lacks the group": ("edits", 1784113),
     "a local change excludes a node whose hbcored was killed": ("limited", 388035),
     "the target of a move in a pair stops receiving": ("lasting", 2405930),
+    "a dependent neither starts nor stops, and one server may not run its primary": ("limited", 388064),
 }
 
 

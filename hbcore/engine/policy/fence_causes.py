@@ -146,7 +146,10 @@ def list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, no
     if primary.definition.has_manual_failover or primary.phase is GroupPhase.BLOCKED:  # it would not start here
         return set()
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
-        return {Blocker.TOGETHER}
+        # A node that never gets the groups would never see them fail, and would fence their other nodes in turn.
+        ignored = TAKEOVER_IGNORES | {Blocker.OMITTED}
+        is_barred = eligibility.find_blocker(state, state.node_name, primary, now_ns, ignored)
+        return set() if is_barred else {Blocker.TOGETHER}
     is_held_up = bool(group.primaries) and peer.name in state.reports.blocked_nodes(primary)
     # If the primary also waits for a node that cannot be spared, the peer would be fenced in vain after each boot.
     is_held_up = is_held_up and _is_start_waiting(state, primary, now_ns)
