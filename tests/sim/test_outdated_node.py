@@ -187,9 +187,14 @@ def test_group_without_an_address_starts_if_it_is_added_after_the_peer_has_left(
     assert cluster.run(10, "web") == ["node1"]
 
 
+@pytest.mark.parametrize("has_third_voted", [True, False])
 @pytest.mark.parametrize("topology", TOPOLOGIES[1:])
-def test_owner_that_has_forgotten_its_running_group_keeps_the_votes(topology: int) -> None:
+def test_owner_that_has_forgotten_its_running_group_keeps_the_votes(topology: int, has_third_voted: bool) -> None:
     cluster = boot_cluster(topology)
+    third = cluster.nodes[2].machine
+    if not has_third_voted:
+        third.request_shutdown()
+        cluster.run(4)
     web = build_group(("node2", "node1"), ADDRESSES[1], SERVICES["web"][0], exclusive=True)
     cluster.commit(replace(cluster.config, groups=(*cluster.config.groups, web)))
     assert cluster.run(12, "web") == ["node2"]
@@ -200,4 +205,6 @@ def test_owner_that_has_forgotten_its_running_group_keeps_the_votes(topology: in
     owner.machine.kill_hbcored()
     owner.machine.kernel.records.clear()
     owner.machine.start_hbcored()
+    if not has_third_voted:
+        third.boot()
     assert cluster.run(30, "web") == ["node2"]

@@ -285,11 +285,12 @@ def _has_dropped_group(state: EngineState, peer: PeerView, group: Group, now_ns:
 
     An outdated version may lack the group. That alone does not end the vote: a daemon that has fallen back to such a
     version, and has lost its records, knows nothing of the services that it still runs. So another voter must have
-    accounted for the peer, and have released its own vote.
+    accounted for the peer, and have released its own vote. Its epoch shows that it had one (`_track_candidate`).
     """
     vote = state.encode_vote(peer.name)
     return exclusion.is_idle_and_outdated(state, peer, group, now_ns) and any(
-        report.located and report.vote != vote for report in state.reports.live(group, now_ns).values()
+        report.located and report.vote != vote and report.epoch >= group.ownership.epoch
+        for report in state.reports.live(group, now_ns).values()
     )
 
 
