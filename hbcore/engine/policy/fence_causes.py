@@ -138,7 +138,7 @@ def _find_takeover_blocker(state: EngineState, peer: PeerView, group: Group, now
 
 
 def list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> set[Blocker]:
-    """Return the constraints of a dependent that is blocked on the peer, if fencing would move its primary too."""
+    """Return the constraints of a dependent that is blocked on the peer, if fencing lets its primary run here."""
     report = peer.group_report(group.wire_id)
     if not group.definition.runs_with or report is None or not report.is_blocked:
         return set()
