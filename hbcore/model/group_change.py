@@ -28,10 +28,13 @@ def list_dropped_nodes(old: GroupDef, new: GroupDef) -> list[str]:
     return [node for node in old.prefer if new.excludes(node)]
 
 
-def list_groups_dropping(node: str, old: Iterable[GroupDef], new: Iterable[GroupDef]) -> list[str]:
-    """Return the groups that `node` may run, and from which the `new` definitions exclude it."""
-    before = {group.name: group for group in old}
-    return [group.name for group in new if node in list_dropped_nodes(before.get(group.name, group), group)]
+def list_abandoned_groups(node: str, running: Iterable[GroupDef], new: Iterable[GroupDef]) -> list[str]:
+    """Return the groups `running` on `node` that have a resource of a `new` group which excludes that node.
+
+    Resources are compared because the change may also replace the first one, and so rename the group.
+    """
+    barred = list_resource_keys(resource for group in new if group.excludes(node) for resource in group.resources)
+    return [group.name for group in running if barred & list_resource_keys(group.resources)]
 
 
 def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:

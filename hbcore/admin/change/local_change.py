@@ -16,7 +16,7 @@ from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.resource_records import RecordStore
 from hbcore.model.config import ClusterConfig
-from hbcore.model.group_change import list_groups_dropping
+from hbcore.model.group_change import list_abandoned_groups
 from hbcore.paths import get_local_node_name, get_runtime_dir
 
 
@@ -28,6 +28,7 @@ def find_assumption(draft: Changeset) -> Message | None:
     """
     if draft.rollout is not None or draft.has_errors or not is_host_config(draft.store.config_dir):
         return None
+    _require_dropped_groups_stopped(draft)
     accepted = draft.store.read_accepted_ha_cf()
     # A running daemon checks a new node list itself. A member that has missed one rejoins while the others run.
     if members.check_node_list(accepted, draft.after["ha.cf"]) and not service.find_pid():
@@ -38,7 +39,6 @@ def find_assumption(draft: Changeset) -> Message | None:
     # The versions that the change replaces unseen may have other resources too.
     if not (draft.is_structural or draft.superseded or draft.lost_number):
         return None
-    _require_dropped_groups_stopped(draft, config)
     servers = _list_silent_servers(draft, config)
     if accepted is None or not servers:
         return None
@@ -47,18 +47,16 @@ def find_assumption(draft: Changeset) -> Message | None:
     return make_message("local-assumes-stopped", nodes=", ".join(servers))
 
 
-def _require_dropped_groups_stopped(draft: Changeset, config: ClusterConfig) -> None:
+def _require_dropped_groups_stopped(draft: Changeset) -> None:
     """Refuse to exclude this node from a group that hbcored has left running, as after a crash or in maintenance.
 
     The other nodes would no longer wait for its probe. A running daemon refuses this itself.
     """
     node = get_local_node_name()
-    dropping = list_groups_dropping(node, config.groups, parse_draft(draft.after).groups)
-    if not dropping or find_daemon(draft.store.config_dir):
-        return
-    for record in RecordStore(get_runtime_dir()).load():
-        if record.definition.name in dropping:
-            raise ControlError("local-group-left-running", group=record.definition.name, node=node)
+    running = (record.definition for record in RecordStore(get_runtime_dir()).load())
+    abandoned = list_abandoned_groups(node, running, parse_draft(draft.after).groups)
+    if abandoned and not find_daemon(draft.store.config_dir):
+        raise ControlError("local-group-left-running", group=abandoned[0], node=node)
 
 
 def _list_silent_servers(draft: Changeset, config: ClusterConfig) -> list[str]:

@@ -264,8 +264,8 @@ MESSAGES: dict[str, str] = {
     "local-server-running": "Nothing was written: hbcored is running on {node}, so resources cannot be changed with "
     "--local. Omit that option, or run `hbctl cluster stop` there. Without a tunnel, copy the edited files to all "
     "nodes, and run `hbctl config apply`.",
-    "local-group-left-running": "Nothing was written: hbcored has exited without stopping {group}, so {node} cannot "
-    "be excluded from it. Start hbcored and stop the group, or reboot {node}.",
+    "local-group-left-running": "Nothing was written: hbcored does not answer and has not stopped {group}, so {node} "
+    "cannot be excluded from it. Restart hbcored and stop the group, or reboot {node}.",
     "local-address-answers": "Nothing was written: another host answers for {ip}, so a server still runs its group. "
     "Make the change there, or stop it with `hbctl cluster stop`.",
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",

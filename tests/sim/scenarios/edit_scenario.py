@@ -25,7 +25,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.commands import CommandRefusedError, CommandVerb
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
-from hbcore.model.group_change import is_structural, list_concerned_groups, list_groups_dropping
+from hbcore.model.group_change import is_structural, list_abandoned_groups, list_concerned_groups
 from hbcore.model.timing import PROFILES
 from tests.sim.scenarios import actions, drills, recovery, routine, shapes
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
@@ -307,9 +307,9 @@ class EditScenario:
             proposed = ProposedGroups(config.groups, config.auto_failback, local_only=True)
             if node.machine.engine is not None and not _passes(require_admission, node.machine, proposed):
                 return False
-            dropping = list_groups_dropping(node.machine.name, node.head.config.groups, config.groups)
-            if node.machine.engine is None and node.machine.kernel.records.keys() & set(dropping):
-                return False
+        running = (record.definition for record in node.machine.kernel.records.values())
+        if node.machine.engine is None and list_abandoned_groups(node.machine.name, running, config.groups):
+            return False
         self.checker.count("version by --local")
         return node.commit(node.derive_edit(node.files, _find_newest_number(node) + 1))
 
