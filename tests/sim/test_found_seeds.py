@@ -64,6 +64,7 @@ SEEDS = {
     "a local change excludes a node whose hbcored was killed": ("limited", 388035),
     "the target of a move in a pair stops receiving": ("lasting", 2405930),
     "a dependent neither starts nor stops, and one server may not run its primary": ("limited", 388064),
+    "a new daemon grants a lease while pulse is stopped": ("lasting", 2407245),
 }
 
 

@@ -535,7 +535,13 @@ class PulseCore:
         peers = self.peers.values()
         if not self._uses_majority:
             (peer,) = peers
-            return self.leases.renew_leases(now_ns, peer.echo_ns, self.pings.last_answered_ns, peer_left=peer.left)
+            return self.leases.renew_leases(
+                now_ns,
+                peer.echo_ns,
+                self.pings.last_answered_ns,
+                peer_left=peer.left,
+                stall_ended_ns=self._stall_detector.stall_ended_ns,
+            )
         wire_ids = [lease.spec.wire_id for lease in self.leases.by_group.values() if lease.spec.needs_majority]
         majority_ns = {group: self._elections.majority_confirmed_ns(group, peers) for group in wire_ids}
         return self.leases.renew_leases(

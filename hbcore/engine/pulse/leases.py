@@ -219,6 +219,7 @@ class LeaseTable:
         *,
         peer_left: bool,
         majority_ns: Mapping[int, int] | None = None,
+        stall_ended_ns: int = 0,
     ) -> list[PulseEffect]:
         """Extend each lease based on the latest replies or votes, and expire those that have run out.
 
@@ -228,6 +229,7 @@ class LeaseTable:
             last_answered_ns: The send time of the latest answered request, by ping target.
             peer_left: The peer announced a clean shutdown.
             majority_ns: The latest time at which a majority is known to have voted for this node, by group wire ID.
+            stall_ended_ns: When the latest stall of pulse ended.
         """
         if not self.by_group:
             return []
@@ -252,8 +254,10 @@ class LeaseTable:
                 until_ns = voted_ns and voted_ns + length_ns
             lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
-            # extended only after the expiry check.
-            if spec.ping_target or spec.needs_majority:
+            # extended only after the expiry check. So is one that has run out in a stall, if its gate would be opened:
+            # the peer may have taken over despite the replies, and the kernel refuses only a late extension.
+            is_stale_grant = lease.until_ns < stall_ended_ns and self._must_open_gate(lease)
+            if spec.needs_majority or (spec.ping_target and not is_stale_grant):
                 lease.until_ns = max(lease.until_ns, until_ns)
             if now_ns > lease.until_ns:
                 expired.append(lease)
@@ -291,11 +295,7 @@ class LeaseTable:
         """
         min_extension_ns = self._timing.keepalive_ns // 2
         due = [
-            LeaseRenewal(
-                lease.spec.group,
-                lease.until_ns,
-                lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0),
-            )
+            LeaseRenewal(lease.spec.group, lease.until_ns, self._must_open_gate(lease))
             for lease in self.by_group.values()
             if lease.spec.gated
             and not lease.expired_ns
@@ -303,6 +303,11 @@ class LeaseTable:
             and lease.until_ns - lease.gate_until_ns >= min_extension_ns
         ]
         return [RenewLeases(tuple(due))] if due and not self.guard_error else []
+
+    def _must_open_gate(self, lease: Lease) -> bool:
+        """True if the lease's next renewal opens its gate, instead of extending one that is open."""
+        is_closed = lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0)
+        return is_closed and lease.spec.gated and not self.guard_error
 
     def _refresh_addresses(self, now_ns: int) -> list[PulseEffect]:
         """Refresh the addresses of all non-exclusive groups together, as soon as one is due."""

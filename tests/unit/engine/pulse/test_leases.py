@@ -111,6 +111,16 @@ def test_new_lease_opens_the_gate_once_and_evidence_keeps_it_open() -> None:
     assert renew(leases, START + 120 * MS, START + 100 * MS) == [LeaseRenewal("web", START + 400 * MS, False)]
 
 
+@pytest.mark.rule("guard")
+@pytest.mark.parametrize("has_stalled", [False, True])
+def test_late_grant_opens_the_gate_only_if_pulse_has_kept_running(has_stalled: bool) -> None:
+    now_ns = START + 9 * SECOND
+    stall_ended_ns = now_ns if has_stalled else START
+    effects = lease_table().renew_leases(now_ns, 0, {"gw": now_ns - MS}, peer_left=False, stall_ended_ns=stall_ended_ns)
+    assert (ForwardEvent(LeaseExpired("web", now_ns)) in effects) is has_stalled
+    assert any(isinstance(effect, RenewLeases) for effect in effects) is not has_stalled
+
+
 def test_gate_is_renewed_once_the_lease_has_grown_by_half_a_keepalive() -> None:
     leases = lease_table()
     leases.on_renewal_results(START + MS, {LeaseRenewal("web", START + 300 * MS, True): RenewalResult.DONE})
