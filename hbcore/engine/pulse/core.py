@@ -420,11 +420,11 @@ class PulseCore:
             # Overdue peers are no longer checked for from here on, so the steady state must end.
             steady_state_end = self._steady_state.end_steady_state(now_ns, self.peers, self.pings)
             effects += [] if steady_state_end is None else [ForwardEvent(steady_state_end)]
-        daemon.was_alive = daemon_alive
         effects += self.leases.rebuild_guard_if_due(now_ns)
         if daemon_alive and not self.duplicate_detector.refused:
             effects += self._renew_leases(now_ns)
             effects += self._report_won_elections(now_ns)
+        daemon.was_alive = daemon_alive
         early_ns = self._send_ahead_ns(now_ns)
         if now_ns >= self._next_heartbeat_ns - early_ns:
             if daemon_alive or daemon.final_heartbeats_left:
@@ -535,12 +535,10 @@ class PulseCore:
         peers = self.peers.values()
         if not self._uses_majority:
             (peer,) = peers
+            has_stalled = 0 < self._stall_detector.expected_ns <= now_ns - self.lease_timing.lease_ns
+            was_silent = has_stalled or not self.daemon.was_alive
             return self.leases.renew_leases(
-                now_ns,
-                peer.echo_ns,
-                self.pings.last_answered_ns,
-                peer_left=peer.left,
-                stall_ended_ns=self._stall_detector.stall_ended_ns,
+                now_ns, peer.echo_ns, self.pings.last_answered_ns, peer_left=peer.left, was_silent=was_silent
             )
         wire_ids = [lease.spec.wire_id for lease in self.leases.by_group.values() if lease.spec.needs_majority]
         majority_ns = {group: self._elections.majority_confirmed_ns(group, peers) for group in wire_ids}

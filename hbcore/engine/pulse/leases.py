@@ -219,7 +219,7 @@ class LeaseTable:
         *,
         peer_left: bool,
         majority_ns: Mapping[int, int] | None = None,
-        stall_ended_ns: int = 0,
+        was_silent: bool = False,
     ) -> list[PulseEffect]:
         """Extend each lease based on the latest replies or votes, and expire those that have run out.
 
@@ -229,7 +229,7 @@ class LeaseTable:
             last_answered_ns: The send time of the latest answered request, by ping target.
             peer_left: The peer announced a clean shutdown.
             majority_ns: The latest time at which a majority is known to have voted for this node, by group wire ID.
-            stall_ended_ns: When the latest stall of pulse ended.
+            was_silent: This node has just sent no heartbeats for so long that the peer may have taken over.
         """
         if not self.by_group:
             return []
@@ -254,10 +254,11 @@ class LeaseTable:
                 until_ns = voted_ns and voted_ns + length_ns
             lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
-            # extended only after the expiry check. So is one that has run out in a stall, if its gate would be opened:
-            # the peer may have taken over despite the replies, and the kernel refuses only a late extension.
-            is_stale_grant = lease.until_ns < stall_ended_ns and self._must_open_gate(lease)
-            if spec.needs_majority or (spec.ping_target and not is_stale_grant):
+            # extended only after the expiry check.
+            # After a silence, replies do not show that the peer has not taken over. The kernel refuses to extend an
+            # expired gate, but not to open one, so a lease that would open it must pass the check first too.
+            is_in_doubt = was_silent and self._must_open_gate(lease)
+            if spec.needs_majority or (spec.ping_target and not is_in_doubt):
                 lease.until_ns = max(lease.until_ns, until_ns)
             if now_ns > lease.until_ns:
                 expired.append(lease)

@@ -21,7 +21,7 @@ from hbcore.engine.pulse.effects import (
 )
 from hbcore.engine.pulse.leases import LeaseTable, run_renewal, run_renewals
 from hbcore.model.config import MS, SECOND, Timing
-from hbcore.model.effects import HeldLease, PublishReport, SetLeases
+from hbcore.model.effects import HeldLease, PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import GuardStatus, LeaseExpired
 from hbcore.model.heartbeat import GroupReport, NodeMode, NodeReport, OwnershipState
 from hbcore.model.renewal import GateUpdate, RenewalResult, RenewalToken
@@ -112,13 +112,40 @@ def test_new_lease_opens_the_gate_once_and_evidence_keeps_it_open() -> None:
 
 
 @pytest.mark.rule("guard")
-@pytest.mark.parametrize("has_stalled", [False, True])
-def test_late_grant_opens_the_gate_only_if_pulse_has_kept_running(has_stalled: bool) -> None:
-    now_ns = START + 9 * SECOND
-    stall_ended_ns = now_ns if has_stalled else START
-    effects = lease_table().renew_leases(now_ns, 0, {"gw": now_ns - MS}, peer_left=False, stall_ended_ns=stall_ended_ns)
-    assert (ForwardEvent(LeaseExpired("web", now_ns)) in effects) is has_stalled
-    assert any(isinstance(effect, RenewLeases) for effect in effects) is not has_stalled
+@pytest.mark.parametrize("ends_maintenance", [False, True])
+@pytest.mark.parametrize(
+    ("hang_ms", "stall_ms", "is_opened"), [(700, 0, True), (700, 110, True), (0, 9000, False), (9000, 0, False)]
+)
+def test_late_grant_opens_the_gate_only_if_heartbeats_have_continued(
+    hang_ms: int, stall_ms: int, is_opened: bool, ends_maintenance: bool
+) -> None:
+    """The daemon hangs before it sends a grant, and pulse then stalls before it reads that, with a fresh reply."""
+    core = PulseCore(
+        node_index=0,
+        cluster=b"cluster!",
+        incarnation=10,
+        generation=0,
+        nonce=1,
+        timing=Timing(),
+        ping_targets=("gw",),
+        now_ns=START,
+        guard_error="",
+    )
+    core.handle_daemon_message(START, PublishReport(NodeReport(NodeMode.ONLINE)))
+    core.handle_daemon_message(START, SetLeases((), frozen=("mail",)))
+    now_ns = START
+    while now_ns <= START + hang_ms * MS:
+        core.on_timer(now_ns)
+        now_ns = max(core.next_deadline(now_ns), now_ns + 1)
+    now_ns += stall_ms * MS
+    messages: list[SetLeases | ReportEvidence] = [SetLeases((WEB,), frozen=("mail",))]
+    messages.append(ReportEvidence("web", "base", now_ns - MS))
+    if ends_maintenance:  # which renews all leases at once
+        messages.append(SetLeases((WEB, replace(WEB, group="mail", wire_id=8, opened_ns=now_ns))))
+    effects = [effect for message in messages for effect in core.handle_daemon_message(now_ns, message)]
+    effects += core.on_timer(now_ns)
+    opened = {effect.group for effect in flatten_renewals(effects) if isinstance(effect, LeaseRenewal)}
+    assert ("web" in opened) is is_opened
 
 
 def test_gate_is_renewed_once_the_lease_has_grown_by_half_a_keepalive() -> None:
