@@ -48,9 +48,9 @@ def _shut_down(path: str, device: str) -> bool:
 def _read_mounts(pid: str) -> list[tuple[str, str, str, str]]:
     """Return the device number, mount point, type and source of each mount (proc_pid_mountinfo(5))."""
     mounts = []
-    for line in Path(f"/proc/{pid}/mountinfo").read_text().splitlines():
+    for line in os.fsdecode(Path(f"/proc/{pid}/mountinfo").read_bytes()).split("\n")[:-1]:
         left, _, right = line.partition(" - ")
-        fields, (fstype, source, *_) = left.split(), right.split()
+        fields, (fstype, source, *_) = left.split(" "), right.split(" ")
         mount_point = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), fields[4])
         mounts.append((fields[2], mount_point, fstype, source))
     return mounts

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -24,6 +25,7 @@ def test_file_system_of_the_host_on_the_path_of_a_disk_stays_writable(tmp_path: 
     for name in ("host", "own", "covered"):
         run("mkfs.ext4", "-q", str(tmp_path / f"{name}.img"), "8M")
     run("mount", "--mkdir", "-o", "loop", str(tmp_path / "host.img"), str(tmp_path / "host"))
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", str(tmp_path / os.fsdecode(b"any\x0c\xffname")))
     argv = ["unshare", "--mount", "sh", "-ec", BOOT]
     with subprocess.Popen(argv, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:
         assert node.stdout is not None and node.stdout.readline()

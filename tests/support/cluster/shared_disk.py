@@ -93,8 +93,8 @@ class SharedDisk:
                 if namespace in seen:
                     continue
                 seen.add(namespace)
-                for line in Path(f"/proc/{pid}/mountinfo").read_text().splitlines():
-                    if (device := line.split()[2]) in node_by_device:
+                for line in Path(f"/proc/{pid}/mountinfo").read_bytes().split(b"\n")[:-1]:
+                    if (device := line.split()[2].decode()) in node_by_device:
                         nodes.add(node_by_device[device])
         return sorted(nodes)
 
