@@ -38,6 +38,20 @@ def lease_table(held: HeldLease = WEB, guard_error: str = "") -> LeaseTable:
     return leases
 
 
+def pulse_core(ping_targets: tuple[str, ...]) -> PulseCore:
+    return PulseCore(
+        node_index=0,
+        cluster=b"cluster!",
+        incarnation=10,
+        generation=0,
+        nonce=1,
+        timing=Timing(),
+        ping_targets=ping_targets,
+        now_ns=START,
+        guard_error="",
+    )
+
+
 def renew(leases: LeaseTable, now_ns: int, ping_sent_ns: int = 0) -> list[PulseEffect | LeaseRenewal]:
     """Renew the leases and return the gate renewals, forwarded events and address removals.
 
@@ -119,18 +133,8 @@ def test_new_lease_opens_the_gate_once_and_evidence_keeps_it_open() -> None:
 def test_late_grant_opens_the_gate_only_if_heartbeats_have_continued(
     hang_ms: int, stall_ms: int, is_opened: bool, ends_maintenance: bool
 ) -> None:
-    """The daemon hangs before it sends a grant, and pulse then stalls before it reads that, with a fresh reply."""
-    core = PulseCore(
-        node_index=0,
-        cluster=b"cluster!",
-        incarnation=10,
-        generation=0,
-        nonce=1,
-        timing=Timing(),
-        ping_targets=("gw",),
-        now_ns=START,
-        guard_error="",
-    )
+    """The daemon sends the grant `hang_ms` late. Pulse reads it `stall_ms` later, along with a recent probe reply."""
+    core = pulse_core(ping_targets=("gw",))
     core.handle_daemon_message(START, PublishReport(NodeReport(NodeMode.ONLINE)))
     core.handle_daemon_message(START, SetLeases((), frozen=("mail",)))
     now_ns = START
@@ -387,17 +391,7 @@ def test_failed_guard_rebuild_is_retried_and_then_reopens_the_gate() -> None:
 
 
 def test_pulse_wakes_to_rebuild_the_guard_even_without_a_daemon() -> None:
-    core = PulseCore(
-        node_index=0,
-        cluster=b"cluster!",
-        incarnation=10,
-        generation=0,
-        nonce=1,
-        timing=Timing(),
-        ping_targets=(),
-        now_ns=START,
-        guard_error="",
-    )
+    core = pulse_core(ping_targets=())
     core.on_timer(START)
     core.leases.on_guard_lost(START + MS)
     core.leases.on_guard_rebuilt(START + MS, "EBUSY")
@@ -423,17 +417,7 @@ def test_neighbor_evidence_extends_a_lease_only_if_the_node_is_alone() -> None:
 
 @pytest.mark.rule("processes")
 def test_gates_are_not_renewed_after_the_daemon_grace_period() -> None:
-    core = PulseCore(
-        node_index=0,
-        cluster=b"cluster!",
-        incarnation=10,
-        generation=0,
-        nonce=1,
-        timing=Timing(),
-        ping_targets=(),
-        now_ns=START,
-        guard_error="",
-    )
+    core = pulse_core(ping_targets=())
     core.on_daemon_changed(START)
     core.handle_daemon_message(
         START, PublishReport(NodeReport(NodeMode.ONLINE, groups=(GroupReport(7, OwnershipState.HOLDS, 5),)))
