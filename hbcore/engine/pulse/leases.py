@@ -229,7 +229,7 @@ class LeaseTable:
             last_answered_ns: The send time of the latest answered request, by ping target.
             peer_left: The peer announced a clean shutdown.
             majority_ns: The latest time at which a majority is known to have voted for this node, by group wire ID.
-            was_silent: This node has just sent no heartbeats for so long that the peer may have taken over.
+            was_silent: This node's heartbeats were just interrupted for long enough to permit a takeover.
         """
         if not self.by_group:
             return []
@@ -255,8 +255,9 @@ class LeaseTable:
             lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
             # extended only after the expiry check.
-            # After a silence, replies do not show that the peer has not taken over. The kernel refuses to extend an
-            # expired gate, but not to open one, so a lease that would open it must pass the check first too.
+            # The check also comes first if heartbeats were interrupted and the renewal would open the gate. The peer
+            # may have taken over in the meantime, and would still answer probes. The kernel cannot catch this case,
+            # because it rejects only the extension of an expired gate.
             is_in_doubt = was_silent and self._must_open_gate(lease)
             if spec.needs_majority or (spec.ping_target and not is_in_doubt):
                 lease.until_ns = max(lease.until_ns, until_ns)
@@ -306,7 +307,7 @@ class LeaseTable:
         return [RenewLeases(tuple(due))] if due and not self.guard_error else []
 
     def _must_open_gate(self, lease: Lease) -> bool:
-        """True if the lease's next renewal opens its gate, instead of extending one that is open."""
+        """True if the next renewal must open the lease's gate, rather than extend its timeout."""
         is_closed = lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0)
         return is_closed and lease.spec.gated and not self.guard_error
 
