@@ -44,7 +44,7 @@ from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import Keyring
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowsByAddress
-from hbcore.model.timing import NO_TIMERS, TakeoverTimers
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers, TurnTimers
 
 VERSION = WIRE_VERSION  # a reload must also keep the heartbeats readable, so one number covers both
 MAX_PACKET_BYTES = 1 << 20  # enough to configure 2,000 resources; must fit into half of the socket buffer
@@ -338,6 +338,7 @@ class _RawHeartbeatReceived(Struct, frozen=True, tag=HeartbeatReceived.__struct_
     echo_sent_ns: int = 0
     duplicate: bool = False
     rtt_ns: int = 0
+    turn_timers: TurnTimers = NO_TIMERS
 
 
 _TYPES_BY_TAG = {
@@ -359,12 +360,16 @@ def _decode_report(data: bytes) -> NodeReport:
 def _to_raw_event(event: HeartbeatReceived) -> _RawHeartbeatReceived:
     heartbeat = event.heartbeat
     raw = _RawHeartbeat(heartbeat.header, _encode_report(heartbeat.report), heartbeat.ping_ages_ms)
-    return _RawHeartbeatReceived(event.link, event.at_ns, raw, event.echo_sent_ns, event.duplicate, event.rtt_ns)
+    return _RawHeartbeatReceived(
+        event.link, event.at_ns, raw, event.echo_sent_ns, event.duplicate, event.rtt_ns, event.turn_timers
+    )
 
 
 def _from_raw_event(raw: _RawHeartbeatReceived) -> HeartbeatReceived:
     heartbeat = Heartbeat(raw.heartbeat.header, _decode_report(bytes(raw.heartbeat.report)), raw.heartbeat.ping_ages_ms)
-    return HeartbeatReceived(raw.link, raw.at_ns, heartbeat, raw.echo_sent_ns, raw.duplicate, raw.rtt_ns)
+    return HeartbeatReceived(
+        raw.link, raw.at_ns, heartbeat, raw.echo_sent_ns, raw.duplicate, raw.rtt_ns, raw.turn_timers
+    )
 
 
 def encode(message: IpcMessage) -> bytes:

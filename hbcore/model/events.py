@@ -16,6 +16,7 @@ from hbcore.model.commands import CommandPlan
 from hbcore.model.config import ConfigVersion
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo, Proposal
 from hbcore.model.replication import ReplicaState
+from hbcore.model.timing import NO_TIMERS, TurnTimers
 
 
 class OperationOutcome(StrEnum):
@@ -106,6 +107,7 @@ class HeartbeatReceived(Struct, frozen=True, tag="heartbeat-received"):
         echo_sent_ns: When this node sent the heartbeat that is echoed, or 0 if none is.
         duplicate: The same heartbeat has already arrived on another link. This copy only shows that `link` works.
         rtt_ns: Round-trip time, excluding the time that the echo waited on the peer.
+        turn_timers: See `PeerSession`. NO_TIMERS if they are unknown.
     """
 
     link: str
@@ -114,6 +116,7 @@ class HeartbeatReceived(Struct, frozen=True, tag="heartbeat-received"):
     echo_sent_ns: int = 0
     duplicate: bool = False
     rtt_ns: int = 0
+    turn_timers: TurnTimers = NO_TIMERS
 
 
 class UnreadableHeartbeat(Struct, frozen=True, tag="unreadable-heartbeat"):

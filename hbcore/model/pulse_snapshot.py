@@ -10,6 +10,7 @@ from msgspec import Struct, field
 
 from hbcore.model.effects import HeldLease
 from hbcore.model.heartbeat import NodeReport
+from hbcore.model.timing import NO_TIMERS, TurnTimers
 
 
 class PeerSnapshot(Struct, frozen=True):
@@ -19,6 +20,7 @@ class PeerSnapshot(Struct, frozen=True):
         heard_ns: When it arrived.
         heard_since_ns: Since when the peer had been heard without a restart or a deadtime of silence.
         echo_ns: The send time of the latest local heartbeat that the peer has echoed.
+        turn_timers: See `PeerSession`.
     """
 
     incarnation: int
@@ -26,6 +28,7 @@ class PeerSnapshot(Struct, frozen=True):
     heard_ns: int
     heard_since_ns: int
     echo_ns: int
+    turn_timers: TurnTimers = NO_TIMERS
 
 
 class PulseSnapshot(Struct, frozen=True):

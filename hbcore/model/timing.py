@@ -27,7 +27,8 @@ TAKEOVER_MARGIN_NS = SECOND  # for scheduling delays and clock drift
 DRIFT_DIVISOR = 500  # slack >= D / 500: 500 ppm for each of two clocks, doubled as a margin
 
 TakeoverTimers = tuple[int, int]  # the deadtime and grace period that a node advertises, in milliseconds
-NO_TIMERS: TakeoverTimers = (0, 0)
+TurnTimers = tuple[int, int]  # the grace period and fence delay that define a pair's turns to fence, in milliseconds
+NO_TIMERS = (0, 0)
 
 STANDARD = Timing()
 PROFILES = {  # docs/design/heartbeats.md#timing

@@ -65,6 +65,7 @@ SEEDS = {
     "the target of a move in a pair stops receiving": ("lasting", 2405930),
     "a dependent neither starts nor stops, and one server may not run its primary": ("limited", 388064),
     "a new daemon grants a lease while pulse is stopped": ("lasting", 2407245),
+    "a pair is partitioned just after its grace period was shortened": ("degraded", 1165656),
 }
 
 

@@ -29,7 +29,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
 )
 from hbcore.model.pulse_snapshot import PeerSnapshot
-from hbcore.model.timing import MAX_DEADTIME_MS, LeaseTiming
+from hbcore.model.timing import MAX_DEADTIME_MS, NO_TIMERS, LeaseTiming, TurnTimers
 
 LATE_WINDOW_NS = 300 * SECOND  # period over which late heartbeats are counted
 MAX_LATE_RECORDS = 256  # per link
@@ -167,6 +167,7 @@ class PeerView(Struct):
     two_way_ns: int = 0  # arrival of the latest heartbeat that showed that the peer hears this node
     two_way_since_ns: int = 0  # start of the latest uninterrupted two-way period
     report_as_of_ns: int = 0  # the peer sent its latest report at or after this time
+    turn_timers: TurnTimers = NO_TIMERS  # as pulse has last reported them; see `PeerSession`
     incarnation: int = 0
     report: NodeReport = field(default_factory=NodeReport)
     group_reports: dict[int, GroupReport] = field(default_factory=dict)  # by wire ID
@@ -196,7 +197,7 @@ class PeerView(Struct):
         self.incarnation = snapshot.incarnation
         self._store_report(snapshot.report)
         self.heard_ns = snapshot.heard_ns
-        self.report_as_of_ns = snapshot.echo_ns
+        self.report_as_of_ns, self.turn_timers = snapshot.echo_ns, snapshot.turn_timers
         if snapshot.echo_ns:
             self.two_way_ns = min(snapshot.heard_ns, snapshot.echo_ns + self.lease.lease_ns)
         self.left = snapshot.report.mode is NodeMode.BYE
@@ -221,6 +222,7 @@ class PeerView(Struct):
             if two_way:
                 peer_link.two_way_ns = max(peer_link.two_way_ns, event.at_ns)
                 peer_link.rtt_ns = event.rtt_ns
+        self.turn_timers = event.turn_timers
         if event.duplicate:  # a duplicate only shows that this link works
             return False
         self._lost_at_ns = 0
@@ -381,9 +383,14 @@ class PeerView(Struct):
         return max(self.lease.grace_ns, min(self.report.grace_ms, MAX_DEADTIME_MS) * MS)
 
     @property
+    def first_turn_ns(self) -> int:
+        """The time from the last contact to turn 0 of a fence race: the grace period that applied at that contact."""
+        return min(self.turn_timers[0], MAX_DEADTIME_MS) * MS or self.grace_ns
+
+    @property
     def fence_delay_ns(self) -> int:
-        """The longer of this node's fence delay and the one that the peer advertises."""
-        return max(self.timing.fence_delay_ns, min(self.report.fence_delay_ms, MAX_DEADTIME_MS) * MS)
+        """The fence delay that applied at the last contact, or this node's own if there was none."""
+        return min(self.turn_timers[1], MAX_DEADTIME_MS) * MS or self.timing.fence_delay_ns
 
     @property
     def echo_lag_ns(self) -> int:

@@ -36,7 +36,7 @@ from hbcore.model.events import (
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowPage
-from hbcore.model.timing import TakeoverTimers, compute_lease_timing
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers, TurnTimers, compute_lease_timing
 from hbcore.model.watchdog import WatchdogPolicy
 
 MAX_SEND_TIMES = 1024  # number of recent heartbeats whose send time is remembered
@@ -135,6 +135,7 @@ class PulseCore:
         self._unreadable_ns = 0  # the time of the latest `UnreadableHeartbeat`
         self._steady_state = SteadyStateFilter(timing, enabled=filter_steady_state)
         self._advertised = AdvertisedTimers(self.lease_timing.takeover_timers)
+        self._sent_turn_timers: TurnTimers = NO_TIMERS  # those in the latest heartbeat sent
 
     def export_state(self) -> PulseState:
         """Return the state for a hot restart. This instance must not send heartbeats or renew leases afterwards.
@@ -211,6 +212,7 @@ class PulseCore:
         self.daemon.was_alive = self.daemon.is_presumed_alive(now_ns)
         self.leases.restore_leases(state.leases)
         old, timers = state.report, self._advertised
+        self._sent_turn_timers = (old.grace_ms, old.fence_delay_ms) if old else NO_TIMERS
         if old is not None and old.deadtime_ms and (old.deadtime_ms, old.grace_ms) != timers.own:
             self.daemon.report = replace(old, deadtime_ms=timers.own[0], grace_ms=timers.own[1])
             timers.inherited = old.deadtime_ms, old.grace_ms
@@ -255,17 +257,20 @@ class PulseCore:
             peer.receive_unproven(heartbeat, at_ns)
             return HeartbeatClass.UNPROVEN, None
         echo_ns = self._send_times.get(echo.seq & ECHO_SEQ_MASK, 0)
-        routine = heartbeat.report is peer.report and peer.is_on_time(at_ns)
-        kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns)
+        is_unchanged, turn_timers = heartbeat.report is peer.report and peer.is_on_time(at_ns), peer.turn_timers
+        kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns, self._sent_turn_timers)
         if kind is HeartbeatClass.REPLAYED:
             return kind, None
+        routine = is_unchanged and peer.turn_timers == turn_timers
         self.duplicate_detector.first_echoed_ns = self.duplicate_detector.first_echoed_ns or at_ns
         self._last_received_ns = at_ns
         rtt_ns = max(0, at_ns - echo_ns - echo.age_us * 1000) if echo_ns else 0
         if routine and self._steady_state.withholds(header.seq):
             return kind, None
         steady_state_end = None if routine else self._steady_state.end_steady_state(at_ns, self.peers, self.pings)
-        event = HeartbeatReceived(link, at_ns, heartbeat, echo_ns, kind is HeartbeatClass.REPEAT, rtt_ns)
+        event = HeartbeatReceived(
+            link, at_ns, heartbeat, echo_ns, kind is HeartbeatClass.REPEAT, rtt_ns, peer.turn_timers
+        )
         return kind, ForwardEvent(event, routine and len(self.peers) >= LARGE_CLUSTER_PEERS, steady_state_end)
 
     def receive_unreadable(self, at_ns: int) -> ForwardEvent | None:
@@ -612,6 +617,7 @@ class PulseCore:
         echoes = [] if refused else [peer.build_echo(node, now_ns, seq) for node, peer in self.peers.items()]
         self._last_header = replace(self._last_header, seq=seq, echoes=tuple(filter(None, echoes)))
         report = self._advertised.apply(report, now_ns)
+        self._sent_turn_timers = report.grace_ms, report.fence_delay_ms
         if self.handover.is_waiting:
             report = replace(report, is_handing_over=True)
         if refused:

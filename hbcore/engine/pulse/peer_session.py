@@ -18,7 +18,7 @@ from msgspec import Struct, field
 from hbcore.model.config import Timing
 from hbcore.model.heartbeat import Echo, Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport
 from hbcore.model.pulse_snapshot import PeerSnapshot
-from hbcore.model.timing import NO_TIMERS, TakeoverTimers
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers, TurnTimers
 
 MAX_INCARNATIONS = 64  # incarnations remembered per node
 MAX_CANDIDATES = 16
@@ -62,6 +62,7 @@ class SavedPeerSession(Struct, frozen=True):
     min_echo_ns: int = 0
     report: NodeReport | None = None
     heard_since_ns: int = 0
+    turn_timers: TurnTimers = NO_TIMERS
 
 
 class PeerSession(Struct):
@@ -83,6 +84,8 @@ class PeerSession(Struct):
         min_echo_ns: Set when the peer is restored from a snapshot. Heartbeats with an older echo predate the restore
             and are rejected.
         heard_since_ns: See `PeerSnapshot`.
+        turn_timers: The longer of the two nodes' advertised times, as of the latest heartbeat that advanced `echo_ns`.
+            The peer has the same ones, whatever either node loads or advertises after they have lost contact.
     """
 
     timing: Timing
@@ -98,16 +101,20 @@ class PeerSession(Struct):
     votes_echo_ns: int = 0
     min_echo_ns: int = 0
     heard_since_ns: int = 0
+    turn_timers: TurnTimers = NO_TIMERS
 
     @property
     def timers(self) -> TakeoverTimers:
         """The deadtime and grace period in the latest report."""
         return NO_TIMERS if self.report is None else (self.report.deadtime_ms, self.report.grace_ms)
 
-    def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
+    def receive_heartbeat(
+        self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int, own_timers: TurnTimers = NO_TIMERS
+    ) -> HeartbeatClass:
         """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
 
-        `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered.
+        `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered. `own_timers` are
+        those in this node's latest heartbeat.
         """
         header, key = heartbeat.header, heartbeat.header.incarnation_key
         if echo_ns < self.min_echo_ns and key in self.incarnations:
@@ -137,7 +144,9 @@ class PeerSession(Struct):
         incarnation.seq_by_link[link] = header.seq
         is_repeat = header.seq <= incarnation.seq
         incarnation.seq = max(incarnation.seq, header.seq)
-        self.echo_ns = max(self.echo_ns, echo_ns)
+        if echo_ns > self.echo_ns:
+            report, self.echo_ns = heartbeat.report, echo_ns
+            self.turn_timers = max(own_timers[0], report.grace_ms), max(own_timers[1], report.fence_delay_ms)
         # Only the first copy is a sign of life: an attacker can replay it on a link where it has not arrived yet.
         if is_repeat:
             return HeartbeatClass.REPEAT
@@ -161,6 +170,7 @@ class PeerSession(Struct):
             self.min_echo_ns,
             self.report,
             self.heard_since_ns,
+            self.turn_timers,
         )
 
     def restore_state(self, saved: SavedPeerSession) -> None:
@@ -168,13 +178,15 @@ class PeerSession(Struct):
         self.last_heard_ns, self.echo_ns, self.left = saved.last_heard_ns, saved.echo_ns, saved.left
         self.votes, self.votes_echo_ns, self.min_echo_ns = saved.votes, saved.votes_echo_ns, saved.min_echo_ns
         self.report = saved.report
-        self.heard_since_ns = saved.heard_since_ns
+        self.heard_since_ns, self.turn_timers = saved.heard_since_ns, saved.turn_timers
 
     def take_snapshot(self) -> PeerSnapshot | None:
         """Return what a new daemon must know about the peer, or None if it was never heard."""
         if self.current is None or self.report is None:
             return None
-        return PeerSnapshot(self.current[0], self.report, self.last_heard_ns, self.heard_since_ns, self.echo_ns)
+        return PeerSnapshot(
+            self.current[0], self.report, self.last_heard_ns, self.heard_since_ns, self.echo_ns, self.turn_timers
+        )
 
     def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
         """Process a heartbeat that could be a replay, because it does not echo this node's random nonce.

@@ -5,14 +5,14 @@ The real engine runs in the simulator. The tests check the owners, the hosts' po
 
 from __future__ import annotations
 
-from itertools import combinations
+from itertools import combinations, product
 
 import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.controller import select_policy
 from hbcore.engine.membership import off
-from hbcore.engine.policy import fencing
+from hbcore.engine.policy import fence_turns, fencing
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
@@ -102,6 +102,51 @@ def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
     assert attempts
     for first, second in combinations(attempts, 2):
         assert first.node == second.node or second.at_ns - first.at_ns > 0.9 * pair.timing.fence_delay_ns
+
+
+def list_seconds_of_turns(sim: MajoritySim, number: int) -> list[int]:
+    """Return the seconds from now at which a node of a pair may fence, as far as it knows."""
+    node = sim.node(number)
+    assert node.engine is not None
+    state = node.engine.state
+    return [ahead for ahead in range(200) if fence_turns.is_own_turn(state, state.peer, node.now + ahead * SECOND)]
+
+
+def with_timing(config: ClusterConfig, **seconds: int) -> ClusterConfig:
+    timers = {f"{name}_ns": value * SECOND for name, value in seconds.items()}
+    return replace(config, timing=replace(config.timing, **timers))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_one_way", [False, True])
+@pytest.mark.parametrize(
+    ("old", "new", "reloads_before", "reloads_after"),
+    [
+        pytest.param({"grace": 15}, {}, {1: 17, 2: 2}, (), id="longer-grace-still-advertised"),
+        pytest.param({"grace": 15}, {}, {2: 17}, (1,), id="grace-shortened-without-contact"),
+        pytest.param({"fence_delay": 20}, {}, {2: 2}, (1,), id="delay-shortened-without-contact"),
+        pytest.param({}, {"fence_delay": 15}, {}, (1,), id="delay-lengthened-without-contact"),
+    ],
+)
+def test_pair_computes_the_same_turns_while_its_timing_changes(
+    old: dict[str, int],
+    new: dict[str, int],
+    reloads_before: dict[int, int],
+    reloads_after: tuple[int, ...],
+    is_one_way: bool,
+) -> None:
+    pair = with_fence_devices(build_cluster(2, 2, exclusive_groups=2))
+    sim = MajoritySim(with_timing(pair, **old))
+    for number, wait_s in reloads_before.items():
+        assert sim.node(number).hot_restart(with_timing(pair, **new)) == ""
+        sim.world.run(wait_s)
+    sim.world.network.heartbeats_cut |= {("eth0", 1, 0)} if is_one_way else {("eth0", 1, 0), ("eth0", 0, 1)}
+    sim.world.run(1)
+    for number in reloads_after:
+        assert sim.node(number).hot_restart(with_timing(pair, **new)) == ""
+    sim.world.run(2)
+    first, second = (list_seconds_of_turns(sim, number) for number in (1, 2))
+    assert min(abs(one - other) for one, other in product(first, second)) >= 7
 
 
 @pytest.mark.system
