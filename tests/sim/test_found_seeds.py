@@ -66,6 +66,7 @@ SEEDS = {
     "a dependent neither starts nor stops, and one server may not run its primary": ("limited", 388064),
     "a new daemon grants a lease while pulse is stopped": ("lasting", 2407245),
     "a pair is partitioned just after its grace period was shortened": ("degraded", 1165656),
+    "two dependents neither start nor stop, and a fenced server has seen only one fail": ("lasting", 2410641),
 }
 
 

@@ -167,21 +167,26 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
         return False
     if not peer.has_matched_overrides:  # the report may predate a cleanup
         return False
-    if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
+    if report.failed and _would_fail_again(state, group, uptime_ns=now_ns - peer.pulse_started_ns):
         return False
     return not report.unresolved or _is_start_waiting(state, group, now_ns)
 
 
-def _would_fail_again(group: Group, uptime_ns: int) -> bool:
+def _would_fail_again(state: EngineState, group: Group, uptime_ns: int) -> bool:
     """True for the failure timeout if this node went down while the group had failed here, probably by fencing.
 
     If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
     A cleanup does not end this, because it would then fence the node that the operator has just repaired.
+
+    For a dependent, the failure of any group that runs with it counts too. Their primary avoids this node, which would
+    therefore never see the dependent fail, and would fence the other servers in turn.
     """
-    lifecycle = group.lifecycle
     if group.phase is GroupPhase.BLOCKED:  # of two copies that do not stop, one must go
         return False
-    return lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns
+    primary = influence.find_primary(state, group)
+    companions = () if primary is group else (primary, *influence.list_dependents(state, primary))
+    lifecycles = (member.lifecycle for member in (group, *companions))
+    return any(lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns for lifecycle in lifecycles)
 
 
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
