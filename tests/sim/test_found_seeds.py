@@ -67,6 +67,7 @@ SEEDS = {
     "a new daemon grants a lease while pulse is stopped": ("lasting", 2407245),
     "a pair is partitioned just after its grace period was shortened": ("degraded", 1165656),
     "two dependents neither start nor stop, and a fenced server has seen only one fail": ("lasting", 2410641),
+    "a snapshot with memory is due while a monitor runs": ("lifecycle", 622062),
 }
 
 

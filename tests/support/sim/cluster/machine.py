@@ -463,7 +463,8 @@ class SimMachine:
         state = engine.state
         if (
             self.disk_idle_at_ns > self.world.now
-            or any(group.lifecycle.busy or group.hooks.op for group in state.groups.values())
+            or any(group.hooks.op for group in state.groups.values())
+            or any(entry.op for group in state.groups.values() for entry in group.lifecycle.resources)
             or any(peer.fence_attempt.started_ns for peer in state.peers.values())
         ):
             return None
