@@ -255,11 +255,10 @@ class LeaseTable:
             lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
             # extended only after the expiry check.
-            # The check also comes first if heartbeats were interrupted and the renewal would open the gate. The peer
-            # may have taken over in the meantime, and would still answer probes. The kernel cannot catch this case,
-            # because it rejects only the extension of an expired gate.
-            is_in_doubt = was_silent and self._must_open_gate(lease)
-            if spec.needs_majority or (spec.ping_target and not is_in_doubt):
+            # The check also comes first if heartbeats were interrupted. The peer may have taken over in the meantime,
+            # and would still answer probes. The kernel rejects only the extension of an expired gate, so it would not
+            # catch this if the gate has yet to be opened, or the guard is missing.
+            if spec.needs_majority or (spec.ping_target and not was_silent):
                 lease.until_ns = max(lease.until_ns, until_ns)
             if now_ns > lease.until_ns:
                 expired.append(lease)
@@ -308,8 +307,7 @@ class LeaseTable:
 
     def _must_open_gate(self, lease: Lease) -> bool:
         """True if the next renewal must open the lease's gate, rather than extend its timeout."""
-        is_closed = lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0)
-        return is_closed and lease.spec.gated and not self.guard_error
+        return lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0)
 
     def _refresh_addresses(self, now_ns: int) -> list[PulseEffect]:
         """Refresh the addresses of all non-exclusive groups together, as soon as one is due."""

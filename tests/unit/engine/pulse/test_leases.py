@@ -152,6 +152,19 @@ def test_late_grant_opens_the_gate_only_if_heartbeats_have_continued(
     assert ("web" in opened) is is_opened
 
 
+@pytest.mark.rule("guard")
+def test_rebuilt_guard_opens_no_gate_for_a_lease_that_expired_during_a_stall() -> None:
+    """The guard was flushed during the stall, so the kernel no longer has the expired gate that it would refuse."""
+    leases = lease_table()
+    leases.on_renewal_results(START + MS, {LeaseRenewal("web", START + 300 * MS, True): RenewalResult.DONE})
+    now_ns = START + 9000 * MS
+    leases.record_evidence("web", "base", now_ns - MS)
+    effects = leases.renew_leases(now_ns, 0, {}, peer_left=False, was_silent=True)
+    effects += leases.on_guard_rebuilt(now_ns, "")
+    assert not any(isinstance(effect, LeaseRenewal) for effect in flatten_renewals(effects))
+    assert leases.by_group["web"].expired_ns == now_ns
+
+
 def test_gate_is_renewed_once_the_lease_has_grown_by_half_a_keepalive() -> None:
     leases = lease_table()
     leases.on_renewal_results(START + MS, {LeaseRenewal("web", START + 300 * MS, True): RenewalResult.DONE})
