@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.clocks import CLOCK_CHANGED, CLOCK_CODES, CLOCK_DIFFERS, get_clock_offset_s
 from hbcore.api.rate_limit import RATE_LIMIT_PERIOD_S, EventRateLimiter
+from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.host.process import async_writer
@@ -220,7 +221,8 @@ class EventLog:
 
     def _write_line(self, event: ClusterEvent) -> None:
         by = f" by {event.actor.name or event.actor.uid}" if event.actor else ""
-        line = f"{event.severity}: {event.code}: {event.text}{by}"
+        # The text can quote the name of a process or a mount, with which any local user could forge a line.
+        line = sanitize_text(f"{event.severity}: {event.code}: {event.text}{by}")
         self._print_line(event.severity, line)
         if self._path is not None:
             self._log_file.put(self._format_line(event.at, line))

@@ -20,3 +20,10 @@ def test_line_has_either_a_priority_or_the_name_of_the_program(
     EventLog("node1", None, lambda event: None).write(LogEvent("leaving"))
     prefix = "<6>" if is_journal else f"hbcored[{os.getpid()}]: "
     assert capfd.readouterr().err.startswith(f"{prefix}info: leaving: ")
+
+
+def test_quoted_name_cannot_forge_a_line(capsys: pytest.CaptureFixture[str]) -> None:
+    args = (("group", "db"), ("resource", "disk"), ("detail", "held by a\n<0>b\x1b[2J"))
+    EventLog("node1", None, lambda _: None).write(LogEvent("start-failed", args, "error"))
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "held by a <0>b [2J" in line
