@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -18,10 +19,11 @@ MAX_PIDS = 20_000
 MAX_MOUNTINFO_BYTES = 16 << 20
 MAX_LINKS = 40  # path_resolution(7)
 REMOTE_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "fuse.glusterfs", "fuse.sshfs")
+_OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
 class MountEntry(Struct, frozen=True):
-    """A mounted file system. The kernel writes a space, tab, newline or backslash in a name as an octal escape."""
+    """A mounted file system. With FUSE, any user can choose its names, which may contain any character."""
 
     directory: str
     fstype: str
@@ -30,13 +32,18 @@ class MountEntry(Struct, frozen=True):
     root: str = "/"  # the directory of the file system that is mounted
 
 
+def unescape_mount_field(field: str) -> str:
+    """Decode the octal escapes with which the kernel's mount tables and fstab(5) write characters such as a space."""
+    return _OCTAL_ESCAPE.sub(lambda escape: chr(int(escape[1], 8)), field)
+
+
 def list_mounts(root: Path = ROOT, pid: str = "self") -> Iterator[MountEntry]:
     """Yield the mounts in proc_pid_mountinfo(5), without accessing them. A later one covers an earlier one."""
-    # With FUSE, any user can choose the names, so only the kernel's separators count, and no other whitespace.
+    # A name may contain anything, so only the kernel's separators count, and no other whitespace.
     for line in read_text(root / f"proc/{pid}/mountinfo", MAX_MOUNTINFO_BYTES).split("\n"):
         mount, _, filesystem = (part.split(" ") for part in line.partition(" - "))
         if len(mount) > 4 and len(filesystem) > 1:
-            yield MountEntry(mount[4], filesystem[0], filesystem[1], mount[2], mount[3])
+            yield MountEntry(*map(unescape_mount_field, (mount[4], filesystem[0], filesystem[1], mount[2], mount[3])))
 
 
 def is_on_share(path: str, root: Path = ROOT) -> bool:
@@ -46,7 +53,7 @@ def is_on_share(path: str, root: Path = ROOT) -> bool:
     links_left = MAX_LINKS
     while pending:
         parent, current = current, os.path.normpath(os.path.join(current, pending.pop(0)))
-        fstype = types.get(current.replace("\\", r"\134").replace(" ", r"\040"), "") if current != "/" else ""
+        fstype = types.get(current, "") if current != "/" else ""
         if fstype in REMOTE_FILE_SYSTEMS:
             return True
         with contextlib.suppress(OSError):  # it is no link

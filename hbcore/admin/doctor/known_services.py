@@ -107,4 +107,4 @@ def _keep_known(units: Iterable[str]) -> list[str]:
 def _list_pool_mounts(pools: Container[str]) -> set[str]:
     """Return where ZFS pools are mounted. The configuration does not say, so only their present node knows."""
     mounts = (entry for entry in list_mounts() if entry.fstype == "zfs" and entry.source.partition("/")[0] in pools)
-    return {entry.directory.replace(r"\040", " ") for entry in mounts}
+    return {entry.directory for entry in mounts}

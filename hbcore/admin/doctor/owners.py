@@ -29,7 +29,7 @@ def scan_mounts(groups: Iterable[GroupDef], root: Path) -> list[MountFact]:
             path = find_mount_point(resource)
             if (path or mounts_block_device(resource)) and not resource.policy.per_node:
                 mounts.append(MountFact(group.display_name, path or resource.name))
-    types = {entry.directory.replace(r"\040", " "): entry.fstype for entry in list_mounts(root)}
+    types = {entry.directory: entry.fstype for entry in list_mounts(root)}
 
     async def scan(mount: MountFact) -> MountFact:
         if mount.path not in types:

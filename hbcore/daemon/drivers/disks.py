@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -293,8 +292,7 @@ class ReleaseCheck:
 
 def _find_mount(directory: str) -> MountEntry | None:
     """Return the topmost mount on a directory, or None."""
-    escaped = re.sub(r"[ \t\n\\]", lambda match: f"\\{ord(match[0]):03o}", directory)  # see `MountEntry`
-    return {mount.directory: mount for mount in list_mounts()}.get(escaped) if directory else None
+    return {mount.directory: mount for mount in list_mounts()}.get(directory) if directory else None
 
 
 def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:

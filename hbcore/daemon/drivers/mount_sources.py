@@ -54,7 +54,7 @@ async def is_other_directory(resource: Resource, mount: MountEntry) -> bool | No
     if not is_network_share(source) or mount.fstype not in SHARE_PORTS:
         return False
     server, path = split_share(source)
-    mounted_server, mounted_path = split_share(mount.source.replace(r"\040", " ").replace(r"\134", "/"))
+    mounted_server, mounted_path = split_share(mount.source.replace("\\", "/"))
     if path != mounted_path:
         return True
     try:

@@ -91,15 +91,14 @@ class NetworkMountMonitor:
 def _iter_unit_mounts(groups: Sequence[GroupDef]) -> Iterator[Mount]:
     """Yield what the groups' mount units have mounted. The configuration does not name it, so the kernel is asked."""
     owners = {
-        directory.replace("\\", r"\134").replace(" ", r"\040"): (group, directory)
+        directory: group
         for group in groups
         for resource in group.resources
         if resource.filesystem is None and (directory := find_mount_point(resource))
     }
     topmost = {entry.directory: entry for entry in list_mounts() if entry.directory in owners} if owners else {}
-    for name, entry in topmost.items():
-        group, directory = owners[name]
-        yield Mount(group, entry.source, directory, entry.fstype)
+    for directory, entry in topmost.items():
+        yield Mount(owners[directory], entry.source, directory, entry.fstype)
 
 
 async def _wait_or_kill(process: asyncio.subprocess.Process) -> bool:

@@ -6,17 +6,16 @@ never reported as full.
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 
 from hbcore.host.process.run import capture_output
+from hbcore.host.procfs import unescape_mount_field
 
 _COLUMNS = "target,size,avail,itotal,iavail"  # KiB and inodes (df(1))
 _MIN_SIZE_KIB = 10 << 10  # smaller file systems are not real disks
 # A database fails before the last block is used: PostgreSQL deletes a WAL segment (16 MiB) that it cannot complete.
 _MIN_FREE_KIB = 32 << 10
 _MIN_FREE_FRACTION = 0.1  # replaces `_MIN_FREE_KIB` on a small file system
-_OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
 async def find_full_filesystems(*paths: str) -> list[str]:
@@ -44,11 +43,7 @@ def parse_full_filesystems(df_output: str, mounts: str) -> list[str]:
     # Any user can create a mount point with any name, and the kernel escapes only space, tab, newline and backslash.
     # Split on exactly the kernel's separators, not on other whitespace.
     rows = [line.split(" ") for line in mounts.split("\n")]
-    writable = {
-        _OCTAL_ESCAPE.sub(lambda escape: chr(int(escape[1], 8)), row[1])
-        for row in rows
-        if len(row) > 3 and "rw" in row[3].split(",")
-    }
+    writable = {unescape_mount_field(row[1]) for row in rows if len(row) > 3 and "rw" in row[3].split(",")}
     mount_points = set()
     for line in df_output.split("\n")[1:]:
         target, *numbers = line.rsplit(maxsplit=4) or [""]

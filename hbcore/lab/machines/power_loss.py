@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import fcntl
 import os
-import re
 from contextlib import suppress
 from pathlib import Path
+
+from hbcore.host.procfs import unescape_mount_field
 
 IOC_SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN: _IOR('X', 125, __u32)
 NOLOGFLUSH = (2).to_bytes(4, "little")  # *_GOING_FLAGS_NOLOGFLUSH: flush neither data nor journal
@@ -51,6 +52,5 @@ def _read_mounts(pid: str) -> list[tuple[str, str, str, str]]:
     for line in os.fsdecode(Path(f"/proc/{pid}/mountinfo").read_bytes()).split("\n")[:-1]:
         left, _, right = line.partition(" - ")
         fields, (fstype, source, *_) = left.split(" "), right.split(" ")
-        mount_point = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), fields[4])
-        mounts.append((fields[2], mount_point, fstype, source))
+        mounts.append((fields[2], unescape_mount_field(fields[4]), fstype, source))
     return mounts

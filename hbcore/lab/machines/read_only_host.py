@@ -7,7 +7,6 @@ the host. This guards against such a mistake. It does not confine a user who is 
 from __future__ import annotations
 
 import os
-import re
 import signal
 import sys
 from collections.abc import Iterable
@@ -26,7 +25,7 @@ def _list_host_mounts() -> list[Path]:
     # Pacemaker's tools need /dev/shm, and a read-only mount does not protect a device.
     own_dirs = [Path("/", name) for name in (*PRIVATE_DIRS, STORAGE_DIR, "dev")]
     code_dirs = list_python_dirs()  # a clone may be below /tmp or /srv
-    names = (re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), item.directory) for item in list_mounts())
+    names = (mount.directory for mount in list_mounts())
     paths = (Path(name) for name in names if name != "/" and os.path.exists(name))
     return [path for path in paths if _is_below(path, code_dirs) or not _is_below(path, own_dirs)]
 

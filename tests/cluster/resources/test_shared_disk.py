@@ -142,6 +142,15 @@ def test_disk_that_is_still_mounted_where_it_was_prepared_is_refused(tmp_path: P
 
 
 @pytest.mark.slow
+def test_other_mount_on_a_directory_with_a_space_is_refused(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, _):
+        assert c.run("node1", "mount", "--mkdir", "-t", "tmpfs", "local", "/srv/my db").code == 0
+        resource = "ocf:heartbeat:Filesystem::device=/dev/sdz::directory=/srv/my db::fstype=ext4"
+        result = c.hbctl("node1", "group", "add", resource, "--name", "spaced", "--dry-run", "--json")
+        assert result.code == 1 and "adopt-other-device" in result.out, result
+
+
+@pytest.mark.slow
 def test_empty_source_replaces_neither_another_mount_nor_a_disabled_one(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, _):
         script = """cd /srv && mkdir full empty real && touch full/mail && truncate -s 8M image && mkfs.ext4 -q image

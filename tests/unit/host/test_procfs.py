@@ -17,3 +17,10 @@ def test_name_of_a_user_mount_cannot_forge_or_break_an_entry(tmp_path: Path) -> 
         MountEntry("/", "ext4", "/dev/sda1", "8:1"),
         MountEntry(hostile, "fuse", "", "0:40"),
     ]
+
+
+def test_names_are_decoded_once(tmp_path: Path) -> None:
+    (tmp_path / "proc/self").mkdir(parents=True)
+    line = r"21 20 0:40 /sub\011dir /srv/my\040db\134040 rw - cifs //nas/a\040-\040b\043 rw"
+    (tmp_path / "proc/self/mountinfo").write_text(line)
+    assert list(list_mounts(tmp_path)) == [MountEntry(r"/srv/my db\040", "cifs", "//nas/a - b#", "0:40", "/sub\tdir")]

@@ -41,7 +41,7 @@ async def is_running(directory: Path, resource: Resource) -> bool:
     [
         ("nas:/live/", "nfs4", "nas:/live", True),
         ("localhost:/live", "nfs4", "127.0.0.1:/live", True),
-        ("//NAS/My Data", "cifs", r"//nas/my\040data", True),
+        ("//NAS/My Data", "cifs", "//nas/my data", True),
         ("nas:/live", "autofs", "systemd-1", True),
         ("nas:/live", "nfs4", "nas:/old", False),
         ("127.0.0.2:/live", "nfs4", "127.0.0.3:/live", False),
