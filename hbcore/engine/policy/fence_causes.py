@@ -173,19 +173,18 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
 
 
 def _would_fail_again(state: EngineState, group: Group, uptime_ns: int) -> bool:
-    """True for the failure timeout if this node went down while the group had failed here, probably by fencing.
+    """True for the failure timeout if this node went down after a failure here, probably by fencing.
 
     If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
     A cleanup does not end this, because it would then fence the node that the operator has just repaired.
 
-    For a dependent, the failure of any group that runs with it counts too. Their primary avoids this node, which would
-    therefore never see the dependent fail, and would fence the other servers in turn.
+    The failure of another exclusive group counts too, but only until its cleanup. Two groups that are each broken on
+    one node would otherwise cause the same loop.
     """
     if group.phase is GroupPhase.BLOCKED:  # of two copies that do not stop, one must go
         return False
-    primary = influence.find_primary(state, group)
-    companions = () if primary is group else (primary, *influence.list_dependents(state, primary))
-    lifecycles = (member.lifecycle for member in (group, *companions))
+    others = (other.lifecycle for other in state.groups.values() if other.exclusive and state.is_enabled(other.name))
+    lifecycles = (group.lifecycle, *(other for other in others if other.failed or other.failed_earlier))
     return any(lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns for lifecycle in lifecycles)
 
 

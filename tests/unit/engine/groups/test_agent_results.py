@@ -5,6 +5,8 @@ The real engine and pulse run in the simulator. The tests judge by what runs on 
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from msgspec.structs import replace
 
@@ -356,6 +358,24 @@ def test_service_that_neither_runs_nor_stops_causes_no_fence_loop(config: Cluste
         machine.agents.clear()
     c.run(6, CommandVerb.CLEANUP)
     assert (c.fenced, len(c.hosts)) == (len(config.resource_nodes) - 1, 1)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("constraints", [{}, {"runs_with": (GROUP,)}, {"starts_after": (GROUP,)}], ids=str)
+def test_groups_that_are_broken_on_different_nodes_cause_no_fence_loop(constraints: dict[str, Any]) -> None:
+    pair = with_policy(with_fence_devices(replace(database_config(2, services=("disk", "db")), timing=PROFILES["vm"])))
+    service, app = Resource("app", "script", "app", policy=POLICY), ("app", "app")
+    other = replace(pair.groups[0], name="app", resources=(service,), **constraints)
+    c = Cluster(replace(with_ping_node(pair), groups=(*pair.groups, other))).boot(10)
+    broken = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+    c.first.agents[app] = c.second.agents[DB] = broken
+    c.first.kernel.services.remove(app)
+    c.run(70)
+    assert c.fenced == 1
+    c.first.agents.clear()
+    assert c.first.run_command(CommandVerb.CLEANUP, "node1", "app") == ""
+    c.run(20)
+    assert (c.fenced, c.first.kernel.services) == (2, {DISK, DB, app})
 
 
 def test_failed_group_recovers_after_a_crash_while_the_peer_is_away(config: ClusterConfig) -> None:
