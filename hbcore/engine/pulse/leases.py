@@ -255,10 +255,10 @@ class LeaseTable:
             lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
             # extended only after the expiry check.
-            # The check also comes first if heartbeats were interrupted. The peer may have taken over in the meantime,
-            # and would still answer probes. The kernel rejects only the extension of an expired gate, so it would not
-            # catch this if the gate has yet to be opened, or the guard is missing.
-            if spec.needs_majority or (spec.ping_target and not was_silent):
+            # The check also comes first if heartbeats were interrupted. The peer may have taken over a non-exclusive
+            # group in the meantime, and would still answer probes. The kernel rejects only the extension of an expired
+            # gate, so it would not catch this if the gate has yet to be opened, or the guard is missing.
+            if spec.needs_majority or (spec.ping_target and not (was_silent and spec.removable)):
                 lease.until_ns = max(lease.until_ns, until_ns)
             if now_ns > lease.until_ns:
                 expired.append(lease)
