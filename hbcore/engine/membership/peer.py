@@ -383,14 +383,15 @@ class PeerView(Struct):
         return max(self.lease.grace_ns, min(self.report.grace_ms, MAX_DEADTIME_MS) * MS)
 
     @property
-    def first_turn_ns(self) -> int:
-        """The time from the last contact to turn 0 of a fence race: the grace period that applied at that contact."""
+    def turn_grace_ns(self) -> int:
+        """The grace period as of the last two-way contact, or the current one if that is unknown."""
         return min(self.turn_timers[0], MAX_DEADTIME_MS) * MS or self.grace_ns
 
     @property
     def fence_delay_ns(self) -> int:
-        """The fence delay that applied at the last contact, or this node's own if there was none."""
-        return min(self.turn_timers[1], MAX_DEADTIME_MS) * MS or self.timing.fence_delay_ns
+        """The fence delay as of the last two-way contact or, if that is unknown, the longer of both nodes' delays."""
+        delay_ms = self.turn_timers[1] or max(self.timing.fence_delay_ns // MS, self.report.fence_delay_ms)
+        return min(delay_ms, MAX_DEADTIME_MS) * MS
 
     @property
     def echo_lag_ns(self) -> int:

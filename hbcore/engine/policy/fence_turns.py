@@ -33,7 +33,7 @@ def is_own_turn(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     same numbers. The later turns alternate by name.
     """
     contact_ns = (peer.two_way_ns or peer.heard_since_ns) - peer.echo_lag_ns
-    turn, elapsed_ns = divmod(now_ns - contact_ns - peer.first_turn_ns, peer.fence_delay_ns)
+    turn, elapsed_ns = divmod(now_ns - contact_ns - peer.turn_grace_ns, peer.fence_delay_ns)
     # The engine may step only once per heartbeat interval.
     length_ns = max(peer.fence_delay_ns // TURN_LENGTH_DIVISOR, 3 * state.lease.keepalive_ns // 2)
     if turn < 0 or elapsed_ns > length_ns:

@@ -118,7 +118,8 @@ class PulseCore:
         )
         self.released_epochs: dict[str, int] = {}  # group name -> new epoch, for groups that pulse released itself
         self.duplicate_detector = DuplicateNameDetector(timing, *(LONG_AGO_NS, LONG_AGO_NS) if resumed else (0, 0))
-        self.peers = {node: PeerSession(timing) for node in range(node_count) if node != node_index}
+        lease_ns = self.lease_timing.lease_ns
+        self.peers = {node: PeerSession(timing, lease_ns) for node in range(node_count) if node != node_index}
         self.pings = PingSchedule(ping_targets, dict.fromkeys(ping_targets, now_ns), {})
         self.daemon = DaemonLiveness()
         self.handover = HandoverSchedule(timing)
@@ -261,6 +262,7 @@ class PulseCore:
         kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns, self._sent_turn_timers)
         if kind is HeartbeatClass.REPLAYED:
             return kind, None
+        # The timers also change with this node's own advertisement, and the daemon must learn of that.
         routine = is_unchanged and peer.turn_timers == turn_timers
         self.duplicate_detector.first_echoed_ns = self.duplicate_detector.first_echoed_ns or at_ns
         self._last_received_ns = at_ns

@@ -70,6 +70,7 @@ class PeerSession(Struct):
 
     Attributes:
         timing: The cluster's timing parameters.
+        lease_ns: The length of a lease. An older echo does not show two-way contact.
         incarnations: The runs of the peer's pulse process that were accepted so far, oldest first.
         current: The key of the current incarnation, or None if the peer was never heard.
         candidates: New incarnations that can be accepted once they echo this node's nonce.
@@ -84,11 +85,12 @@ class PeerSession(Struct):
         min_echo_ns: Set when the peer is restored from a snapshot. Heartbeats with an older echo predate the restore
             and are rejected.
         heard_since_ns: See `PeerSnapshot`.
-        turn_timers: The longer of the two nodes' advertised times, as of the latest heartbeat that advanced `echo_ns`.
-            The peer has the same ones, whatever either node loads or advertises after they have lost contact.
+        turn_timers: The longer of both nodes' advertised grace periods and fence delays, as of the latest two-way
+            contact. What either node loads or advertises afterwards may be unknown to the other.
     """
 
     timing: Timing
+    lease_ns: int = 0
     incarnations: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
     current: IncarnationKey | None = None
     candidates: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
@@ -144,9 +146,10 @@ class PeerSession(Struct):
         incarnation.seq_by_link[link] = header.seq
         is_repeat = header.seq <= incarnation.seq
         incarnation.seq = max(incarnation.seq, header.seq)
-        if echo_ns > self.echo_ns:
-            report, self.echo_ns = heartbeat.report, echo_ns
+        if echo_ns > self.echo_ns and at_ns - echo_ns <= self.lease_ns:
+            report = heartbeat.report
             self.turn_timers = max(own_timers[0], report.grace_ms), max(own_timers[1], report.fence_delay_ms)
+        self.echo_ns = max(self.echo_ns, echo_ns)
         # Only the first copy is a sign of life: an attacker can replay it on a link where it has not arrived yet.
         if is_repeat:
             return HeartbeatClass.REPEAT

@@ -17,6 +17,7 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from tests.sim.scenarios.membership_scenario import with_nodes
+from tests.support.engine.backend import get_engine
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import (
@@ -106,9 +107,7 @@ def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
 
 def list_seconds_of_turns(sim: MajoritySim, number: int) -> list[int]:
     """Return the seconds from now at which a node of a pair may fence, as far as it knows."""
-    node = sim.node(number)
-    assert node.engine is not None
-    state = node.engine.state
+    node, state = sim.node(number), get_engine(sim, number).state
     return [ahead for ahead in range(200) if fence_turns.is_own_turn(state, state.peer, node.now + ahead * SECOND)]
 
 
@@ -147,6 +146,22 @@ def test_pair_computes_the_same_turns_while_its_timing_changes(
     sim.world.run(2)
     first, second = (list_seconds_of_turns(sim, number) for number in (1, 2))
     assert min(abs(one - other) for one, other in product(first, second)) >= 7
+
+
+@pytest.mark.slow
+def test_late_heartbeat_with_a_stale_echo_moves_no_turn() -> None:
+    """Node 2 receives nothing while the longer grace period ends, and then a single heartbeat."""
+    pair = with_fence_devices(build_cluster(2, 2, exclusive_groups=2))
+    sim = MajoritySim(with_timing(pair, grace=15))
+    sim.world.fence_devices_fail = True
+    for number in (1, 2):
+        assert sim.node(number).hot_restart(pair) == ""
+    sim.world.run(13)
+    to_first, to_second = ("eth0", 1, 0), ("eth0", 0, 1)
+    for cut, seconds in (({to_second}, 3), ({to_first, to_second}, 0.5), ({to_first}, 0.1), ({to_first, to_second}, 1)):
+        sim.world.network.heartbeats_cut = cut
+        sim.world.run(seconds)
+    assert [get_engine(sim, number).state.peer.turn_grace_ns for number in (1, 2)] == [15 * SECOND] * 2
 
 
 @pytest.mark.system
