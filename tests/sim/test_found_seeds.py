@@ -68,6 +68,7 @@ SEEDS = {
     "a pair is partitioned just after its grace period was shortened": ("degraded", 1165656),
     "two dependents neither start nor stop, and a fenced server has seen only one fail": ("lasting", 2410641),
     "a snapshot with memory is due while a monitor runs": ("lifecycle", 622062),
+    "a forced version would exclude the owner": ("limited", 389056),
 }
 
 

@@ -20,7 +20,7 @@ from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents, compute_wire_digest
 from hbcore.model.config import ConfigVersion
-from hbcore.model.group_change import list_concerned_groups
+from hbcore.model.group_change import list_abandoned_groups, list_concerned_groups
 from hbcore.model.omission import list_omitted
 
 
@@ -28,7 +28,8 @@ def add_concerned(draft: Changeset) -> Changeset:
     """Return the changeset with `concerned`. A local change has none, because one node orders its own operations.
 
     Raises:
-        ControlError: The first version would load a manual edit of ha.cf, or a server's groups are unknown.
+        ControlError: The first version would load a manual edit of ha.cf, or exclude a server from a group that it
+            runs, or a server's groups are unknown.
     """
     rollout = draft.rollout
     if rollout is None or draft.has_errors:
@@ -39,6 +40,7 @@ def add_concerned(draft: Changeset) -> Changeset:
     for node in rollout.peers if draft.superseded else ():
         if node not in old.witnesses:
             diverged = parse_draft({**draft.before, **rollout.fetch_latest_version(node).files})
+            _require_stopped_if_excluded(rollout, node, list_abandoned_groups(node, diverged.groups, old.groups))
             names.update(list_concerned_groups(diverged.groups, old.groups))
             names.update(list_concerned_groups(diverged.groups, parse_draft(draft.after).groups))
     if names and old.needs_restart(parse_draft(_select_first_files(draft))):
@@ -58,6 +60,16 @@ def _require_known_groups(draft: Changeset, rollout: Rollout, witnesses: Collect
             version = version_from_ref(node.config_version)
             if version in draft.superseded and version.digest not in known:
                 raise ControlError("change-diverged-unreachable", node=node.name)
+
+
+def _require_stopped_if_excluded(rollout: Rollout, node: str, names: Collection[str]) -> None:
+    """Refuse to replace a server's version while it runs one of the groups `names`, from which this node's excludes it.
+
+    The first version has this node's files, so the other nodes would stop waiting for that server's probe at once.
+    """
+    for group in rollout.fetch_status(node).groups if names else ():
+        if group.name in names and group.node == node and group.state != "stopped":
+            raise ControlError("change-diverged-excludes", group=group.display_name, node=node)
 
 
 def add_resumed(draft: Changeset, policy: EditPolicy) -> Changeset:

@@ -151,6 +151,8 @@ MESSAGES: dict[str, str] = {
     "Remove it in a change of its own, and then add the new groups.",
     "change-diverged-unreachable": "Nothing was written: {node} runs another version, which cannot be read without a "
     "tunnel, so a resource could start elsewhere before it stops there. Run `hbctl cluster stop` on {node} first.",
+    "change-diverged-excludes": "Nothing was written: {node} runs {group}, but may not run it in this node's version. "
+    "Run `hbctl group stop {group}` on {node} first, and start the group again afterwards.",
     "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Resolve the cause first. "
     "Then repeat the command, or run `hbctl config apply` to continue with the files as they are. Cause: {reason}",
     "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -30,11 +31,11 @@ case $1 in start) touch running;; stop) touch stopping; while [ -e hold ]; do sl
 
 
 @contextmanager
-def start_pair(yaml: str = "", *, has_tunnel_key: bool = True) -> Iterator[Cluster]:
-    with Cluster(nodes=NODES) as c:
-        for node in NODES:
+def start_cluster(nodes: tuple[str, ...], yaml: str = "", *, has_tunnel_key: bool = True) -> Iterator[Cluster]:
+    with Cluster(nodes=nodes) as c:
+        for node in nodes:
             config = c.directory(node, "config")
-            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)))
+            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
             write_file(config / "haresources", BEFORE)
             write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{yaml}")
             write_file(config / "authkeys", AUTHKEYS)
@@ -46,6 +47,9 @@ def start_pair(yaml: str = "", *, has_tunnel_key: bool = True) -> Iterator[Clust
             name_first_home(c, "node1")
         until(lambda: list_running(c) == ["node1"], 60)
         yield c
+
+
+start_pair = partial(start_cluster, NODES)
 
 
 def list_running(c: Cluster) -> list[str]:
@@ -256,6 +260,31 @@ def test_forced_version_omits_the_groups_in_which_a_diverged_node_has_the_resour
         until(lambda: "alarm-config-diverged" in c.hbctl("node2", "health", "--json").out, 60)
         assert run(c, "config apply --force --yes", node="node2")["version"] == 4
         until(lambda: list_running(c) == ["node2"], 60)
+
+
+@pytest.mark.slow
+def test_forced_version_that_excludes_the_owner_waits_for_the_advised_stop() -> None:
+    nodes = (*NODES, "node3")
+    with start_cluster(nodes) as c:
+        for node in nodes:
+            c.kill(node, "pulse", "TERM")
+        until(lambda: not any(c.pids(node, "hbcore") for node in nodes), 60)
+        for node, extra in zip(NODES, ("# edited\n", f"groups: {{{VIP}: {{nodes: [node2, node3]}}}}\n"), strict=True):
+            write_file(c.directory(node, "config") / "hbcore.yaml", f"schema: 1\nprofile: vm\n{extra}")
+            write_file(c.directory(node, "config") / "haresources", BEFORE.replace("node1", node))
+            run(c, "config apply --local --others-stopped --yes", node=node)
+        start_hbcored(c, "node1")
+        start_hbcored(c, "node3")
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node2", "--yes").code == 0, 60)
+        until(lambda: list_running(c) == ["node1"], 60)
+        start_hbcored(c, "node2")
+        force = ("config", "apply", "--force", "--yes", "--json")
+        until(lambda: "change-diverged-excludes" in c.hbctl("node2", *force, "--dry-run").out, 60)
+        assert (c.hbctl("node2", *force).code, list_running(c)) == (1, ["node1"])
+        run(c, f"group stop {VIP} --yes")
+        run(c, "config apply --force --yes", node="node2")
+        run(c, f"group start {VIP} --yes", node="node2")
+        assert list_running(c) == ["node2"]
 
 
 @pytest.mark.slow

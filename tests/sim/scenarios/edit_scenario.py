@@ -307,8 +307,7 @@ class EditScenario:
             proposed = ProposedGroups(config.groups, config.auto_failback, local_only=True)
             if node.machine.engine is not None and not _passes(require_admission, node.machine, proposed):
                 return False
-        running = (record.definition for record in node.machine.kernel.records.values())
-        if node.machine.engine is None and list_abandoned_groups(node.machine.name, running, config.groups):
+        if node.machine.engine is None and _list_abandoned(node.machine, config.groups):
             return False
         self.checker.count("version by --local")
         return node.commit(node.derive_edit(node.files, _find_newest_number(node) + 1))
@@ -336,6 +335,8 @@ class EditScenario:
             superseded=tuple(head.ref for head in diverged),
         )
         if not _passes(forecast_change, node.machine, proposed):
+            return False
+        if diverged and any(_list_abandoned(other.machine, old) for other in reached if other is not node):
             return False
         self.checker.count("version by --force" if force else "version by command")
         if not force and is_structural(old, new):
@@ -614,6 +615,12 @@ def _passes(
         machine.world.checker.count(f"refusal {error.code}")
         return False
     return True
+
+
+def _list_abandoned(machine: SimMachine, groups: Sequence[GroupDef]) -> list[str]:
+    """Return the groups that run on the machine, although `groups` exclude it from their resources."""
+    running = (record.definition for record in machine.kernel.records.values())
+    return list_abandoned_groups(machine.name, running, groups)
 
 
 def _is_stopped(machine: SimMachine) -> bool:
