@@ -161,6 +161,23 @@ def test_status_says_why_a_node_with_a_failed_stop_is_not_fenced() -> None:
 
 
 @pytest.mark.system
+def test_status_says_that_a_fenced_node_does_not_fence_back() -> None:
+    config = with_fence_devices(build_cluster(2, exclusive_groups=1))
+    (group,) = config.groups
+    world = start_cluster(config)
+    broken = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+    for machine in world.machines:
+        machine.agents[group.name, group.resources[-1].name] = broken
+    world.machines[0].kill_services()
+    world.run(60)
+    first, second = map(status_of, world.machines)
+    assert first is not None and second is not None
+    for own, other in ((first, second), (second, first)):
+        (merged,) = merge_statuses(own, [PeerStatus(other, other.at)]).groups
+        assert [reason.code for reason in merged.reasons] == ["group-blocked", "why-peer-spared"]
+
+
+@pytest.mark.system
 def test_cleanup_is_not_advised_during_maintenance() -> None:
     config = build_cluster(2)
     (group,) = config.groups

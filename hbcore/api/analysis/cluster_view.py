@@ -235,6 +235,8 @@ class _GroupMerger:
             group = replace(group, withheld_nodes=self._merge_withheld_nodes(group))
         if group.node is None:
             return replace(group, reasons=self._collect_reasons(group))
+        if group.node == self._status.node and group.state == "blocked":
+            return replace(group, reasons=[*group.reasons, *self._collect_fence_obstacles(group)])
         owner = self._peers.get(group.node)
         if owner is None:
             return group
@@ -295,7 +297,7 @@ class _GroupMerger:
     def _collect_fence_obstacles(self, group: GroupStatus) -> list[Message]:
         """Return why a blocked owner is not fenced, which only the other nodes know."""
         reasons = self._collect_reasons(group) if group.state == "blocked" else []
-        return [reason for reason in reasons if reason.code == "why-peer-needed"]
+        return [reason for reason in reasons if reason.code in ("why-peer-needed", "why-peer-spared")]
 
     def _collect_last_served(self, group: GroupStatus) -> list[LastServed]:
         """Return each node's own entry. That of a node with another configuration may be about other resources."""

@@ -115,6 +115,7 @@ class Obstacle(StrEnum):
     # A stop has failed on a live peer.
     PEER_BLOCKED = "peer-blocked"
     PEER_NEEDED = "peer-needed"  # it is not fenced, because the cluster cannot do without it
+    PEER_SPARED = "peer-spared"  # this node does not fence it, because the nodes could fence each other in turn
 
 
 # Codes reported in GroupEnvironment.problem.

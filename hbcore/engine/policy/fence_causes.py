@@ -348,6 +348,10 @@ def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> 
     for name, report in state.reports.live(group, now_ns).items():
         peer = state.peers[name]
         if report.is_blocked and not state.running_node(group.name, now_ns):
+            if name not in state.config.fenceable_nodes or not group.exclusive:
+                return Obstacle.PEER_BLOCKED
+            if report.failed and _would_fail_again(state, group, uptime_ns=now_ns - peer.pulse_started_ns):
+                return Obstacle.PEER_SPARED
             is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
-            return Obstacle.PEER_NEEDED if is_needed and name in state.config.fenceable_nodes else Obstacle.PEER_BLOCKED
+            return Obstacle.PEER_NEEDED if is_needed else Obstacle.PEER_BLOCKED
     return ""
