@@ -69,6 +69,8 @@ SEEDS = {
     "two dependents neither start nor stop, and a fenced server has seen only one fail": ("lasting", 2410641),
     "a snapshot with memory is due while a monitor runs": ("lifecycle", 622062),
     "a forced version would exclude the owner": ("limited", 389056),
+    "the only healthy server wins an election, but cannot start the group yet": ("lifecycle", 622859),
+    "an outdated voter's version excludes the only candidate": ("limited", 389284),
 }
 
 

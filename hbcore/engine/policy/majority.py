@@ -338,11 +338,15 @@ def _address_lifetime_ns(state: EngineState, peer: PeerView) -> int:
 
 
 def _peer_candidates(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    """Return the peers that have probed the group and are candidates for it, highest-ranked first."""
-    ranking = state.rank_nodes(group)
+    """Return the peers that have probed the group and are candidates for it, highest-ranked first.
+
+    A newer version may admit a peer that this node's version excludes, and that peer may need this node's vote.
+    """
+    newer = (peer for peer in state.peers.values() if peer.report.config_version.number > state.config.version.number)
+    admitted = [peer.name for peer in newer if group.definition.excludes(peer.name)]
     return [
         node
-        for node in ranking
+        for node in (*state.rank_nodes(group), *admitted)
         if node != state.node_name
         and _probed_report(state.peers[node], group) is not None
         and _is_candidate(state, group, node, now_ns)
@@ -429,9 +433,7 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
     election = group.election
     if blocker := _find_unstopped_blocker(state, group, now_ns):
         return blocker
-    if now_ns < election.hold_off_until_ns and not (
-        _is_recalled(state, group) or eligibility.is_only_healthy_node(state, group, now_ns)
-    ):
+    if now_ns < election.hold_off_until_ns and not _skips_hold_off(state, group, now_ns):
         return Obstacle.LEFT_TO_PEER
     if _may_owner_reappear(state, group, now_ns):
         return Obstacle.OWNER_MAY_SERVE
@@ -440,6 +442,12 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
     if now_ns - election.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
         return Obstacle.LEFT_TO_PEER
     return ""
+
+
+def _skips_hold_off(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node has stopped the group, and no other node is going to start it."""
+    reason, _ = group.lifecycle.stop_reason
+    return _is_recalled(state, group) or (bool(reason) and eligibility.is_only_healthy_node(state, group, now_ns))
 
 
 def _is_recalled(state: EngineState, group: Group) -> bool:
@@ -554,7 +562,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.expired_ns = 0
         # The hold-off is skipped only once. A winner that cannot start the group would otherwise claim it in a loop.
-        if _is_recalled(state, group):
+        if _is_recalled(state, group) or now_ns < election.hold_off_until_ns:
             group.lifecycle.stop_reason = ("", ())
         group.decision = "majority"
         return
