@@ -30,6 +30,7 @@ from hbcore.engine.pulse.peer_session import PeerSession
 from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
+from hbcore.model.timing import NO_TIMERS
 from tests.sim.model.node import TICK_NS, EagerEngine, ModelNode, ModelSettings
 
 NOW_NS = 100_000 * TICK_NS  # the current time of a decoded node
@@ -88,6 +89,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={
             "released_epochs": dict,
             "_last_sent_ns": int,
+            "_sent_turn_timers": lambda: NO_TIMERS,
         },
     ),
     PingSchedule: _field_spec(constant="configured", custom="due_ns last_answered_ns"),
@@ -110,7 +112,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={"first_echoed_ns": int, "highest_seqs": OrderedDict},
     ),
     PeerSession: _field_spec(
-        constant="timing",
+        constant="timing lease_ns",
         verbatim="left",
         ages={"echo_ns": LEASE_TICKS},
         custom="incarnations current candidates",
@@ -122,6 +124,7 @@ FIELDS: dict[type, FieldSpec] = {
             "votes_echo_ns": int,
             "min_echo_ns": int,
             "heard_since_ns": int,
+            "turn_timers": lambda: NO_TIMERS,
         },
     ),
     LeaseTable: _field_spec(
@@ -201,6 +204,7 @@ FIELDS: dict[type, FieldSpec] = {
             "left_ns": int,
             "known_lost_ns": int,  # only the status reads it
             "heard_since_ns": int,  # matters only if the grace period is longer than the deadtime
+            "turn_timers": lambda: NO_TIMERS,  # the timing never changes, so the node's own applies
             "confirmation": lambda: None,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
