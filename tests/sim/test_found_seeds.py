@@ -71,6 +71,8 @@ SEEDS = {
     "a forced version would exclude the owner": ("limited", 389056),
     "the only healthy server wins an election, but cannot start the group yet": ("lifecycle", 622859),
     "an outdated voter's version excludes the only candidate": ("limited", 389284),
+    "hbcored is killed just after its node has reported that it receives nothing": ("lasting", 2408930),
+    "the fencer stops hearing a peer that has reported that it receives nothing": ("lifecycle", 622985),
 }
 
 

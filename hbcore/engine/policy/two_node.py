@@ -18,7 +18,7 @@ from hbcore.engine.membership import grace, off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import eligibility, exclusion, fence_turns, ownership_transfer, two_node_inputs
-from hbcore.engine.policy.fence_causes import Causes
+from hbcore.engine.policy.fence_causes import Causes, FenceCause
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import (
@@ -532,4 +532,7 @@ def prepare_fencing(state: EngineState, peer: PeerView, now_ns: int) -> None:
 
 def is_turn_to_fence(state: EngineState, peer: PeerView, causes: Causes, now_ns: int) -> bool:
     _, cause = causes[0]
+    # Its heartbeats may have ended for good. It would then be merely silent, and is spared if its host answers.
+    if cause is FenceCause.DEAF and peer.silent_ns(now_ns) >= 3 * state.lease.keepalive_ns // 2:
+        return False
     return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, now_ns)
