@@ -33,7 +33,7 @@ class MountEntry(Struct, frozen=True):
 
 
 def unescape_mount_field(field: str) -> str:
-    """Decode the octal escapes with which the kernel's mount tables and fstab(5) write characters such as a space."""
+    """Decode the octal escapes with which the kernel's mount tables write characters such as a space."""
     return _OCTAL_ESCAPE.sub(lambda escape: chr(int(escape[1], 8)), field)
 
 

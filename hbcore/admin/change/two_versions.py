@@ -63,13 +63,15 @@ def _require_known_groups(draft: Changeset, rollout: Rollout, witnesses: Collect
 
 
 def _require_stopped_if_excluded(rollout: Rollout, node: str, names: Collection[str]) -> None:
-    """Refuse to replace a server's version while it runs one of the groups `names`, from which this node's excludes it.
+    """Refuse to replace a server's version while it runs one of the groups `names`, which the local files forbid.
 
     The first version has this node's files, so the other nodes would stop waiting for that server's probe at once.
     """
     for group in rollout.fetch_status(node).groups if names else ():
         if group.name in names and group.node == node and group.state != "stopped":
-            raise ControlError("change-diverged-excludes", group=group.display_name, node=node)
+            is_unmanaged = group.state in ("blocked", "maintenance")  # a stop would be refused
+            code = "change-diverged-excludes-unmanaged" if is_unmanaged else "change-diverged-excludes"
+            raise ControlError(code, group=group.display_name, node=node)
 
 
 def add_resumed(draft: Changeset, policy: EditPolicy) -> Changeset:

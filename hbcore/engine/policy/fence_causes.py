@@ -178,12 +178,17 @@ def _would_fail_again(state: EngineState, group: Group, uptime_ns: int) -> bool:
     If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
     A cleanup does not end this, because it would then fence the node that the operator has just repaired.
 
-    The failure of another exclusive group counts too, but only until its cleanup. Two groups that are each broken on
-    one node would otherwise cause the same loop.
+    The failure of another group counts too, until its cleanup or stop, if that group is exclusive or has the same
+    primary. Two groups that are each broken on one node would otherwise cause the same loop.
     """
     if group.phase is GroupPhase.BLOCKED:  # of two copies that do not stop, one must go
         return False
-    others = (other.lifecycle for other in state.groups.values() if other.exclusive and state.is_enabled(other.name))
+    primary = influence.find_primary(state, group)
+    others = (
+        other.lifecycle
+        for other in state.groups.values()
+        if state.is_enabled(other.name) and (other.exclusive or influence.find_primary(state, other) is primary)
+    )
     lifecycles = (group.lifecycle, *(other for other in others if other.failed or other.failed_earlier))
     return any(lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns for lifecycle in lifecycles)
 
@@ -350,7 +355,8 @@ def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> 
         if report.is_blocked and not state.running_node(group.name, now_ns):
             if name not in state.config.fenceable_nodes or not group.exclusive:
                 return Obstacle.PEER_BLOCKED
-            if report.failed and _would_fail_again(state, group, uptime_ns=now_ns - peer.pulse_started_ns):
+            is_spared = report.failed and _would_fail_again(state, group, uptime_ns=now_ns - peer.pulse_started_ns)
+            if is_spared and not _find_takeover_blocker(state, peer, group, now_ns):
                 return Obstacle.PEER_SPARED
             is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
             return Obstacle.PEER_NEEDED if is_needed else Obstacle.PEER_BLOCKED

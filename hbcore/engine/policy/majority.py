@@ -445,7 +445,10 @@ def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> s
 
 
 def _skips_hold_off(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node has stopped the group, and no other node is going to start it."""
+    """True if this node has stopped the group, and no other node is going to start it.
+
+    `_advance_claim` clears the reason of that stop, so that each stop permits only one skip.
+    """
     reason, _ = group.lifecycle.stop_reason
     return _is_recalled(state, group) or (bool(reason) and eligibility.is_only_healthy_node(state, group, now_ns))
 

@@ -153,6 +153,8 @@ MESSAGES: dict[str, str] = {
     "tunnel, so a resource could start elsewhere before it stops there. Run `hbctl cluster stop` on {node} first.",
     "change-diverged-excludes": "Nothing was written: {node} runs {group}, but may not run it in this node's version. "
     "Run `hbctl group stop {group}` on {node} first, and start the group again afterwards.",
+    "change-diverged-excludes-unmanaged": "Nothing was written: {node} may not run {group} in this node's version, but "
+    "has it blocked or in maintenance. Resolve that on {node}, as `hbctl health` advises there, and stop the group.",
     "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Resolve the cause first. "
     "Then repeat the command, or run `hbctl config apply` to continue with the files as they are. Cause: {reason}",
     "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "

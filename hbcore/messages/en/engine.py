@@ -734,8 +734,8 @@ MESSAGES: dict[str, str] = {
     "why-fencing-no-successor": "its previous node is not fenced while no other node can run it",
     "why-peer-blocked": "it failed to stop on {blocked}",
     "why-peer-needed": "it failed to stop on {blocked}, which is not fenced: the other nodes could not replace it",
-    "why-peer-spared": "it failed to stop on {blocked}, which {node} does not fence yet: {node} has restarted after a "
-    "failure of its own, so they could fence each other in turn",
+    "why-peer-spared": "it failed to stop on {blocked}, which {node} does not fence: {node} has restarted after a "
+    "recent failure of its own, so they could fence each other in turn",
     "why-fencing": "waiting until its previous node is fenced",
     "why-fencing-withheld": "no failover: {peer} sends no heartbeats, but is not fenced while its host still answers",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
