@@ -118,8 +118,7 @@ class PulseCore:
         )
         self.released_epochs: dict[str, int] = {}  # group name -> new epoch, for groups that pulse released itself
         self.duplicate_detector = DuplicateNameDetector(timing, *(LONG_AGO_NS, LONG_AGO_NS) if resumed else (0, 0))
-        lease_ns = self.lease_timing.lease_ns
-        self.peers = {node: PeerSession(timing, lease_ns) for node in range(node_count) if node != node_index}
+        self.peers = {node: PeerSession(timing) for node in range(node_count) if node != node_index}
         self.pings = PingSchedule(ping_targets, dict.fromkeys(ping_targets, now_ns), {})
         self.daemon = DaemonLiveness()
         self.handover = HandoverSchedule(timing)
@@ -258,12 +257,17 @@ class PulseCore:
             peer.receive_unproven(heartbeat, at_ns)
             return HeartbeatClass.UNPROVEN, None
         echo_ns = self._send_times.get(echo.seq & ECHO_SEQ_MASK, 0)
-        is_unchanged, turn_timers = heartbeat.report is peer.report and peer.is_on_time(at_ns), peer.turn_timers
-        kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns, self._sent_turn_timers)
+        routine = heartbeat.report is peer.report and peer.is_on_time(at_ns)
+        has_fresh_echo = echo_ns > peer.echo_ns and at_ns - echo_ns <= self.lease_timing.lease_ns
+        kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns)
         if kind is HeartbeatClass.REPLAYED:
             return kind, None
-        # The timers also change with this node's own advertisement, and the daemon must learn of that.
-        routine = is_unchanged and peer.turn_timers == turn_timers
+        if has_fresh_echo:
+            grace_ms, delay_ms = self._sent_turn_timers
+            turn_timers = max(grace_ms, heartbeat.report.grace_ms), max(delay_ms, heartbeat.report.fence_delay_ms)
+            # The timers can change although the peer's report has not. The event must then reach the daemon.
+            routine = routine and turn_timers == peer.turn_timers
+            peer.turn_timers = turn_timers
         self.duplicate_detector.first_echoed_ns = self.duplicate_detector.first_echoed_ns or at_ns
         self._last_received_ns = at_ns
         rtt_ns = max(0, at_ns - echo_ns - echo.age_us * 1000) if echo_ns else 0

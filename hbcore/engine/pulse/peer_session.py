@@ -70,7 +70,6 @@ class PeerSession(Struct):
 
     Attributes:
         timing: The cluster's timing parameters.
-        lease_ns: The length of a lease. An older echo does not show two-way contact.
         incarnations: The runs of the peer's pulse process that were accepted so far, oldest first.
         current: The key of the current incarnation, or None if the peer was never heard.
         candidates: New incarnations that can be accepted once they echo this node's nonce.
@@ -90,7 +89,6 @@ class PeerSession(Struct):
     """
 
     timing: Timing
-    lease_ns: int = 0
     incarnations: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
     current: IncarnationKey | None = None
     candidates: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
@@ -110,13 +108,10 @@ class PeerSession(Struct):
         """The deadtime and grace period in the latest report."""
         return NO_TIMERS if self.report is None else (self.report.deadtime_ms, self.report.grace_ms)
 
-    def receive_heartbeat(
-        self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int, own_timers: TurnTimers = NO_TIMERS
-    ) -> HeartbeatClass:
+    def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
         """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
 
-        `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered. `own_timers` are
-        those in this node's latest heartbeat.
+        `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered.
         """
         header, key = heartbeat.header, heartbeat.header.incarnation_key
         if echo_ns < self.min_echo_ns and key in self.incarnations:
@@ -146,9 +141,6 @@ class PeerSession(Struct):
         incarnation.seq_by_link[link] = header.seq
         is_repeat = header.seq <= incarnation.seq
         incarnation.seq = max(incarnation.seq, header.seq)
-        if echo_ns > self.echo_ns and at_ns - echo_ns <= self.lease_ns:
-            report = heartbeat.report
-            self.turn_timers = max(own_timers[0], report.grace_ms), max(own_timers[1], report.fence_delay_ms)
         self.echo_ns = max(self.echo_ns, echo_ns)
         # Only the first copy is a sign of life: an attacker can replay it on a link where it has not arrived yet.
         if is_repeat:

@@ -112,7 +112,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={"first_echoed_ns": int, "highest_seqs": OrderedDict},
     ),
     PeerSession: _field_spec(
-        constant="timing lease_ns",
+        constant="timing",
         verbatim="left",
         ages={"echo_ns": LEASE_TICKS},
         custom="incarnations current candidates",

@@ -215,7 +215,7 @@ def test_lost_standby_is_fenced_if_a_rebooted_witness_withholds_its_vote() -> No
 
 
 def with_fence_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
-    return replace(config, timing=replace(config.timing, grace_ns=SECOND, fence_delay_ns=seconds * SECOND))
+    return with_timing(config, grace=1, fence_delay=seconds)
 
 
 @pytest.mark.parametrize("delays_s", [(1, 1), (3, 1), (1, 3)])
