@@ -23,7 +23,7 @@ _OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
 class MountEntry(Struct, frozen=True):
-    """A mounted file system. With FUSE, any user can choose its names, which may contain any character."""
+    """A mounted file system. The names are untrusted, because unprivileged users can create FUSE mounts."""
 
     directory: str
     fstype: str

@@ -28,8 +28,8 @@ def add_concerned(draft: Changeset) -> Changeset:
     """Return the changeset with `concerned`. A local change has none, because one node orders its own operations.
 
     Raises:
-        ControlError: The first version would load a manual edit of ha.cf, or exclude a server from a group that it
-            runs, or a server's groups are unknown.
+        ControlError: A server's groups are unknown, or the first version cannot be committed safely. That is the case
+            if it would load a manual edit of ha.cf, or exclude a server from a group that is running there.
     """
     rollout = draft.rollout
     if rollout is None or draft.has_errors:
@@ -63,7 +63,7 @@ def _require_known_groups(draft: Changeset, rollout: Rollout, witnesses: Collect
 
 
 def _require_stopped_if_excluded(rollout: Rollout, node: str, names: Collection[str]) -> None:
-    """Refuse to replace a server's version while it runs one of the groups `names`, which the local files forbid.
+    """Refuse to replace a server's version while it runs one of `names`, the groups that exclude it locally.
 
     The first version has this node's files, so the other nodes would stop waiting for that server's probe at once.
     """

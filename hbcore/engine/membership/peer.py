@@ -167,7 +167,7 @@ class PeerView(Struct):
     two_way_ns: int = 0  # arrival of the latest heartbeat that showed that the peer hears this node
     two_way_since_ns: int = 0  # start of the latest uninterrupted two-way period
     report_as_of_ns: int = 0  # the peer sent its latest report at or after this time
-    turn_timers: TurnTimers = NO_TIMERS  # as pulse has last reported them; see `PeerSession`
+    turn_timers: TurnTimers = NO_TIMERS  # the latest values from pulse; see `PeerSession`
     incarnation: int = 0
     report: NodeReport = field(default_factory=NodeReport)
     group_reports: dict[int, GroupReport] = field(default_factory=dict)  # by wire ID

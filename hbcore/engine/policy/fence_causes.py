@@ -173,7 +173,7 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
 
 
 def _would_fail_again(state: EngineState, group: Group, uptime_ns: int) -> bool:
-    """True for the failure timeout if this node went down after a failure here, probably by fencing.
+    """True if this node restarted after a failure, probably by fencing, and the failure timeout has not passed.
 
     If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
     A cleanup does not end this, because it would then fence the node that the operator has just repaired.

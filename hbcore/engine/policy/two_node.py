@@ -532,7 +532,8 @@ def prepare_fencing(state: EngineState, peer: PeerView, now_ns: int) -> None:
 
 def is_turn_to_fence(state: EngineState, peer: PeerView, causes: Causes, now_ns: int) -> bool:
     _, cause = causes[0]
-    # Its heartbeats may have ended for good. It would then be merely silent, and is spared if its host answers.
+    # If a heartbeat is overdue, the peer's last report may be outdated. Wait for the next one, or until the peer is
+    # lost. A lost peer is not fenced while its host answers.
     if cause is FenceCause.DEAF and peer.silent_ns(now_ns) >= 3 * state.lease.keepalive_ns // 2:
         return False
     return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, now_ns)

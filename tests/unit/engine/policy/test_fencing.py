@@ -150,7 +150,7 @@ def test_pair_computes_the_same_turns_while_its_timing_changes(
 
 @pytest.mark.slow
 def test_late_heartbeat_with_a_stale_echo_moves_no_turn() -> None:
-    """Node 2 receives nothing while the longer grace period ends, and then a single heartbeat."""
+    """The advertised grace period drops while node2 receives nothing. One late heartbeat then reaches node2."""
     pair = with_fence_devices(build_cluster(2, 2, exclusive_groups=2))
     sim = MajoritySim(with_timing(pair, grace=15))
     sim.world.fence_devices_fail = True
